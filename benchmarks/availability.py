@@ -20,8 +20,9 @@ from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.clusters.providers.registry import Registry
-from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Run
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.rules.workloads.inventory import settled
 

@@ -11,8 +11,9 @@ import tempfile
 from functools import partial
 from pathlib import Path
 
-from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import LABEL_RUN
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.continuity import drill_record
 from pytest_k8sha.drills.conclusion import describe

@@ -15,7 +15,7 @@ import tempfile
 from pathlib import Path
 
 from benchmarks.run import COMMAND, one
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.hash_chain import read
 from pytest_k8sha.core.wait import eventually
 

@@ -16,7 +16,8 @@ import tempfile
 from importlib.metadata import entry_points
 from pathlib import Path
 
-from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.runtime import processes
 
 LIMIT = 0.010
 """Seconds that the plugin may add."""

@@ -28,8 +28,9 @@ from pytest_k8sha.clusters.providers.local.commands import HEARTBEAT_LABEL
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.provisioner import ClusterProvisioner
 from pytest_k8sha.clusters.spec import FleetSpec
-from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import LABEL_OWNER, LABEL_RUN, Run
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import Settings, bundled
 from pytest_k8sha.core.wait import eventually
 

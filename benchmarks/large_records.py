@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from report import result
 
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.hash_chain import GENESIS
 
 if TYPE_CHECKING:

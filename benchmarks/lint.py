@@ -11,8 +11,9 @@ import sys
 from collections import Counter
 from pathlib import Path
 
-from pytest_k8sha.core import processes
-from pytest_k8sha.rules.lint import files, linter
+from pytest_k8sha.core.runtime import processes
+from pytest_k8sha.rules.lint import linter
+from pytest_k8sha.rules.lint.sources import files
 
 KUBE_SCORE = ["kube-score", "score", "--output-format", "json"]
 

@@ -24,7 +24,7 @@ from pytest_k8sha.clusters.providers.local.control import Control
 from pytest_k8sha.clusters.providers.local.options import LocalOptions
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core.clock import Deadline
-from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.settings import Settings
 

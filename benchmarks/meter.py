@@ -15,7 +15,8 @@ from typing import TYPE_CHECKING
 
 import psutil
 
-from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.runtime import processes
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

@@ -21,11 +21,11 @@ from pytest_k8sha.clusters.run import RunFolder
 from pytest_k8sha.clusters.spec import from_options
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.settings import Settings, bundled
-from pytest_k8sha.rules.tenancy.network.agnhost import Agent
-from pytest_k8sha.rules.tenancy.network.cases import PolicyTestBed
-from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Expected
-from pytest_k8sha.rules.tenancy.network.convergence import stopwatch
-from pytest_k8sha.rules.tenancy.network.probe_pods import CONTROL
+from pytest_k8sha.rules.tenancy.network.probing.agnhost import Agent
+from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import Expected
+from pytest_k8sha.rules.tenancy.network.probing.probe_pods import CONTROL
+from pytest_k8sha.suites.tenancy.network_isolation.cases import PolicyTestBed
+from pytest_k8sha.suites.tenancy.network_isolation.convergence import stopwatch
 
 DENY = {
     "metadata": {"name": "deny"},

@@ -16,7 +16,8 @@ import sys
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Self
 
-from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:

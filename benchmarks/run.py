@@ -18,7 +18,8 @@ import tempfile
 from pathlib import Path
 from typing import NamedTuple
 
-from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.hash_chain import read
 
 TARGET = 30.0

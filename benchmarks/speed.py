@@ -27,9 +27,9 @@ import yaml
 from benchmarks import first_test, large_cluster, random_cluster
 from benchmarks.lint import kube_score_findings
 from benchmarks.meter import ROOT, Cost, Release, environment, measure
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.runtime import processes
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

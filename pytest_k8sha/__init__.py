@@ -15,16 +15,16 @@ from pytest_k8sha import _compat
 __version__ = "0.1.0"
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.backup_verbs import NamespaceBackup as NamespaceBackup
     from pytest_k8sha.clusters.cluster import Cluster as Cluster
     from pytest_k8sha.clusters.fleet import Fleet as Fleet
-    from pytest_k8sha.clusters.kube.execute import Executed as Executed
-    from pytest_k8sha.clusters.resilience_verbs import Users as Users
+    from pytest_k8sha.clusters.kube.streaming.execute import Executed as Executed
+    from pytest_k8sha.clusters.methods.backup_verbs import NamespaceBackup as NamespaceBackup
+    from pytest_k8sha.clusters.methods.resilience_verbs import Users as Users
+    from pytest_k8sha.clusters.methods.write_verbs import Writes as Writes
     from pytest_k8sha.clusters.verbs.http_messages import RequestFailed as RequestFailed
     from pytest_k8sha.clusters.verbs.http_messages import Response as Response
-    from pytest_k8sha.clusters.write_verbs import Writes as Writes
-    from pytest_k8sha.core.answers import AccessResult as AccessResult
-    from pytest_k8sha.core.answers import ReachResult as ReachResult
+    from pytest_k8sha.core.assertions.answers import AccessResult as AccessResult
+    from pytest_k8sha.core.assertions.answers import ReachResult as ReachResult
     from pytest_k8sha.core.errors import Inconclusive as Inconclusive
     from pytest_k8sha.core.errors import K8shaError as K8shaError
     from pytest_k8sha.core.errors import NotEvaluated as NotEvaluated
@@ -52,9 +52,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.faults.probes.enforced_probe import availability as availability
     from pytest_k8sha.faults.probes.pod_target import inside as inside
     from pytest_k8sha.faults.probes.target import Target as Target
-    from pytest_k8sha.plugin.chaos_fixture import Chaos as Chaos
-    from pytest_k8sha.plugin.fixture_helpers import Applier as Applier
-    from pytest_k8sha.plugin.fixture_helpers import Diagnostics as Diagnostics
+    from pytest_k8sha.plugin.fixture_support.chaos_fixture import Chaos as Chaos
+    from pytest_k8sha.plugin.fixture_support.fixture_helpers import Applier as Applier
+    from pytest_k8sha.plugin.fixture_support.fixture_helpers import Diagnostics as Diagnostics
     from pytest_k8sha.plugin.options import Options as Options
     from pytest_k8sha.rules.catalogue import Cause as Cause
     from pytest_k8sha.rules.catalogue import check as check
@@ -69,14 +69,14 @@ if TYPE_CHECKING:
 
 
 _EXPORTS = {
-    "NamespaceBackup": "clusters.backup_verbs:NamespaceBackup",
+    "NamespaceBackup": "clusters.methods.backup_verbs:NamespaceBackup",
     "Cluster": "clusters.cluster:Cluster",
     "Fleet": "clusters.fleet:Fleet",
-    "Writes": "clusters.write_verbs:Writes",
+    "Writes": "clusters.methods.write_verbs:Writes",
     "Response": "clusters.verbs.http_messages:Response",
     "RequestFailed": "clusters.verbs.http_messages:RequestFailed",
-    "AccessResult": "core.answers:AccessResult",
-    "ReachResult": "core.answers:ReachResult",
+    "AccessResult": "core.assertions.answers:AccessResult",
+    "ReachResult": "core.assertions.answers:ReachResult",
     "Run": "core.model:Run",
     "RestorePlan": "disaster_recovery.backup.plan:RestorePlan",
     "FederationPlan": "disaster_recovery.multicluster.federation:FederationPlan",
@@ -84,13 +84,13 @@ _EXPORTS = {
     "Overview": "disaster_recovery.multicluster.overview:Overview",
     "Guest": "rules.tenancy.guests.model:Guest",
     "Probe": "faults.probes.availability:Probe",
-    "Users": "clusters.resilience_verbs:Users",
+    "Users": "clusters.methods.resilience_verbs:Users",
     "FederationEngine": "disaster_recovery.multicluster.engines:FederationEngine",
-    "Chaos": "plugin.chaos_fixture:Chaos",
+    "Chaos": "plugin.fixture_support.chaos_fixture:Chaos",
     "Options": "plugin.options:Options",
-    "Applier": "plugin.fixture_helpers:Applier",
-    "Diagnostics": "plugin.fixture_helpers:Diagnostics",
-    "Executed": "clusters.kube.execute:Executed",
+    "Applier": "plugin.fixture_support.fixture_helpers:Applier",
+    "Diagnostics": "plugin.fixture_support.fixture_helpers:Diagnostics",
+    "Executed": "clusters.kube.streaming.execute:Executed",
     "Inconclusive": "core.errors:Inconclusive",
     "K8shaError": "core.errors:K8shaError",
     "NotEvaluated": "core.errors:NotEvaluated",

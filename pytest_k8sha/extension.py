@@ -17,24 +17,15 @@ from pytest_k8sha.core.registry import System as System
 # `X as X` exports a name to type checkers. At run time, `_EXPORTS` does.
 if TYPE_CHECKING:
     from pytest_k8sha.cli.subcommands import Subcommand
+    from pytest_k8sha.clusters.cleanup.undo import UndoHandler as UndoHandler
+    from pytest_k8sha.clusters.cleanup.undo import begin, end
     from pytest_k8sha.clusters.cluster import Cluster as Cluster
     from pytest_k8sha.clusters.kube.changes import DeploymentTool as DeploymentTool
     from pytest_k8sha.clusters.kube.changes import PackageFormat as PackageFormat
     from pytest_k8sha.clusters.kube.discovery import Kind as Kind
-    from pytest_k8sha.clusters.kube.objects import annotations_of as annotations_of
-    from pytest_k8sha.clusters.kube.objects import condition as condition
-    from pytest_k8sha.clusters.kube.objects import is_being_deleted as is_being_deleted
-    from pytest_k8sha.clusters.kube.objects import is_ready as is_ready
-    from pytest_k8sha.clusters.kube.objects import labels_of as labels_of
-    from pytest_k8sha.clusters.kube.objects import name_of as name_of
-    from pytest_k8sha.clusters.kube.objects import owner_of as owner_of
-    from pytest_k8sha.clusters.kube.objects import value_at as value_at
     from pytest_k8sha.clusters.kube.resources import Object as Object
-    from pytest_k8sha.clusters.kube.selectors import selects as selects
     from pytest_k8sha.clusters.providers.base import Provider as Provider
     from pytest_k8sha.clusters.spec import TenantOrder as TenantOrder
-    from pytest_k8sha.clusters.undo import UndoHandler as UndoHandler
-    from pytest_k8sha.clusters.undo import begin, end
     from pytest_k8sha.clusters.usage.support import UsageSupport
     from pytest_k8sha.core.add_ons import DriftRule as DriftRule
     from pytest_k8sha.core.add_ons import ExemptingAnnotation as ExemptingAnnotation
@@ -57,6 +48,15 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.errors import WaitTimeout as WaitTimeout
     from pytest_k8sha.core.finding import Finding as Finding
     from pytest_k8sha.core.fix import Fix as Fix
+    from pytest_k8sha.core.kubernetes.objects import annotations_of as annotations_of
+    from pytest_k8sha.core.kubernetes.objects import condition as condition
+    from pytest_k8sha.core.kubernetes.objects import is_being_deleted as is_being_deleted
+    from pytest_k8sha.core.kubernetes.objects import is_ready as is_ready
+    from pytest_k8sha.core.kubernetes.objects import labels_of as labels_of
+    from pytest_k8sha.core.kubernetes.objects import name_of as name_of
+    from pytest_k8sha.core.kubernetes.objects import owner_of as owner_of
+    from pytest_k8sha.core.kubernetes.objects import value_at as value_at
+    from pytest_k8sha.core.kubernetes.selectors import selects as selects
     from pytest_k8sha.core.model import Impact as Impact
     from pytest_k8sha.core.model import ObjectRef as ObjectRef
     from pytest_k8sha.core.model import nonce as nonce
@@ -91,9 +91,9 @@ if TYPE_CHECKING:
         FederationEngine as FederationEngine,
     )
     from pytest_k8sha.disaster_recovery.multicluster.hub import HubEngine as HubEngine
-    from pytest_k8sha.drills.backups import DatastoreBackup
-    from pytest_k8sha.drills.workflow_engines import WorkflowEngine as WorkflowEngine
-    from pytest_k8sha.drills.workflow_engines import WorkflowStatus as WorkflowStatus
+    from pytest_k8sha.drills.step_kinds.backups import DatastoreBackup
+    from pytest_k8sha.drills.step_kinds.workflow_engines import WorkflowEngine as WorkflowEngine
+    from pytest_k8sha.drills.step_kinds.workflow_engines import WorkflowStatus as WorkflowStatus
     from pytest_k8sha.faults.chaos.engine import ChaosEngine as ChaosEngine
     from pytest_k8sha.faults.chaos.engine import ContainerKiller as ContainerKiller
     from pytest_k8sha.faults.chaos.engine import ManifestEngine as ManifestEngine
@@ -105,13 +105,13 @@ if TYPE_CHECKING:
     from pytest_k8sha.faults.meshes.mesh import Enrollment as Enrollment
     from pytest_k8sha.faults.meshes.mesh import MeshService as MeshService
     from pytest_k8sha.faults.meshes.mesh import ServiceMesh as ServiceMesh
-    from pytest_k8sha.faults.probes.ledger_stores import LedgerStore
+    from pytest_k8sha.faults.probes.data_loss.ledger_stores import LedgerStore
+    from pytest_k8sha.faults.probes.data_loss.stores import SqlRefused as SqlRefused
+    from pytest_k8sha.faults.probes.data_loss.writes import Outcome as Outcome
+    from pytest_k8sha.faults.probes.data_loss.writes import Record as Record
     from pytest_k8sha.faults.probes.measurement import Measurement as Measurement
     from pytest_k8sha.faults.probes.metric_sources import MetricsClient as MetricsClient
     from pytest_k8sha.faults.probes.metric_sources import MetricSource as MetricSource
-    from pytest_k8sha.faults.probes.stores import SqlRefused as SqlRefused
-    from pytest_k8sha.faults.probes.writes import Outcome as Outcome
-    from pytest_k8sha.faults.probes.writes import Record as Record
     from pytest_k8sha.reports.nightly.store import Store
     from pytest_k8sha.rules.address_ranges import AddressRange as AddressRange
     from pytest_k8sha.rules.address_ranges import Membership as Membership
@@ -119,40 +119,53 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.catalogue import Cause as Cause
     from pytest_k8sha.rules.catalogue import check as check
     from pytest_k8sha.rules.judge import Judge as Judge
-    from pytest_k8sha.rules.lint.chaos_linters import ManifestLinter as ManifestLinter
-    from pytest_k8sha.rules.lint.config_files import ConfigFormat as ConfigFormat
     from pytest_k8sha.rules.lint.containers.pods import Container as Container
     from pytest_k8sha.rules.lint.containers.pods import Scope as Scope
-    from pytest_k8sha.rules.lint.custom_resources import PassiveResources as PassiveResources
     from pytest_k8sha.rules.lint.declarations import ALL_IMAGES as ALL_IMAGES
     from pytest_k8sha.rules.lint.declarations import formats_in as formats_in
     from pytest_k8sha.rules.lint.declarations import lint_rule as lint_rule
     from pytest_k8sha.rules.lint.engine.finding import FieldPath as FieldPath
     from pytest_k8sha.rules.lint.engine.finding import Rule as Rule
-    from pytest_k8sha.rules.lint.skipped import ReleaseKind as ReleaseKind
-    from pytest_k8sha.rules.lint.support import LintSupport as LintSupport
-    from pytest_k8sha.rules.lint.system_rules import Image as Image
-    from pytest_k8sha.rules.lint.system_rules import LintRules as LintRules
-    from pytest_k8sha.rules.lint.text_files import TextFormat as TextFormat
-    from pytest_k8sha.rules.tenancy.default_permissions import DefaultPermissions
+    from pytest_k8sha.rules.lint.for_systems.chaos_linters import ManifestLinter as ManifestLinter
+    from pytest_k8sha.rules.lint.for_systems.config_files import ConfigFormat as ConfigFormat
+    from pytest_k8sha.rules.lint.for_systems.custom_resources import (
+        PassiveResources as PassiveResources,
+    )
+    from pytest_k8sha.rules.lint.for_systems.support import LintSupport as LintSupport
+    from pytest_k8sha.rules.lint.for_systems.system_rules import Image as Image
+    from pytest_k8sha.rules.lint.for_systems.system_rules import LintRules as LintRules
+    from pytest_k8sha.rules.lint.for_systems.text_files import TextFormat as TextFormat
+    from pytest_k8sha.rules.lint.sources.skipped import ReleaseKind as ReleaseKind
+    from pytest_k8sha.rules.tenancy.discovery.namespace_owners import (
+        NamespaceManager as NamespaceManager,
+    )
     from pytest_k8sha.rules.tenancy.guests.model import GuestModel as GuestModel
-    from pytest_k8sha.rules.tenancy.namespace_owners import NamespaceManager as NamespaceManager
     from pytest_k8sha.rules.tenancy.network.addons import NetworkAddon as NetworkAddon
     from pytest_k8sha.rules.tenancy.network.addons import PolicyEffect as PolicyEffect
+    from pytest_k8sha.rules.tenancy.permissions.default_permissions import DefaultPermissions
     from pytest_k8sha.rules.tenancy.policy_engines import AdmissionEngine as AdmissionEngine
     from pytest_k8sha.rules.tenancy.tenant import TenancyModel as TenancyModel
     from pytest_k8sha.rules.tenancy.tenant import Tenant as Tenant
+    from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import (
+        NodeAutoscaler as NodeAutoscaler,
+    )
+    from pytest_k8sha.rules.workloads.cluster_nodes.node_bound_pods import NodeBoundPods
     from pytest_k8sha.rules.workloads.custom_kinds import WorkloadKind as WorkloadKind
-    from pytest_k8sha.rules.workloads.ingresses import IngressController as IngressController
-    from pytest_k8sha.rules.workloads.network_components import FlowRelay as FlowRelay
-    from pytest_k8sha.rules.workloads.network_components import NetworkComponent as NetworkComponent
-    from pytest_k8sha.rules.workloads.node_autoscalers import NodeAutoscaler as NodeAutoscaler
-    from pytest_k8sha.rules.workloads.node_bound_pods import NodeBoundPods
+    from pytest_k8sha.rules.workloads.networking.ingresses import (
+        IngressController as IngressController,
+    )
+    from pytest_k8sha.rules.workloads.networking.network_components import FlowRelay as FlowRelay
+    from pytest_k8sha.rules.workloads.networking.network_components import (
+        NetworkComponent as NetworkComponent,
+    )
+    from pytest_k8sha.rules.workloads.networking.route_apis import RouteAPI as RouteAPI
     from pytest_k8sha.rules.workloads.operators import WorkloadOperator as WorkloadOperator
     from pytest_k8sha.rules.workloads.resource_checks import Problem as Problem
     from pytest_k8sha.rules.workloads.resource_checks import resource_check as resource_check
-    from pytest_k8sha.rules.workloads.route_apis import RouteAPI as RouteAPI
-    from pytest_k8sha.suites.availability.ingress_certificates import CertificateIssuer, TlsHost
+    from pytest_k8sha.suites.availability.networking.ingress_certificates import (
+        CertificateIssuer,
+        TlsHost,
+    )
     from pytest_k8sha.suites.restore.volumes import ClaimSource
 
     begin_fault = begin
@@ -163,21 +176,21 @@ _EXPORTS = {
     "DeploymentTool": "clusters.kube.changes:DeploymentTool",
     "PackageFormat": "clusters.kube.changes:PackageFormat",
     "Kind": "clusters.kube.discovery:Kind",
-    "annotations_of": "clusters.kube.objects:annotations_of",
-    "condition": "clusters.kube.objects:condition",
-    "is_being_deleted": "clusters.kube.objects:is_being_deleted",
-    "is_ready": "clusters.kube.objects:is_ready",
-    "labels_of": "clusters.kube.objects:labels_of",
-    "name_of": "clusters.kube.objects:name_of",
-    "owner_of": "clusters.kube.objects:owner_of",
-    "value_at": "clusters.kube.objects:value_at",
+    "annotations_of": "core.kubernetes.objects:annotations_of",
+    "condition": "core.kubernetes.objects:condition",
+    "is_being_deleted": "core.kubernetes.objects:is_being_deleted",
+    "is_ready": "core.kubernetes.objects:is_ready",
+    "labels_of": "core.kubernetes.objects:labels_of",
+    "name_of": "core.kubernetes.objects:name_of",
+    "owner_of": "core.kubernetes.objects:owner_of",
+    "value_at": "core.kubernetes.objects:value_at",
     "Object": "clusters.kube.resources:Object",
-    "selects": "clusters.kube.selectors:selects",
+    "selects": "core.kubernetes.selectors:selects",
     "Provider": "clusters.providers.base:Provider",
     "TenantOrder": "clusters.spec:TenantOrder",
-    "UndoHandler": "clusters.undo:UndoHandler",
-    "begin_fault": "clusters.undo:begin",
-    "end_fault": "clusters.undo:end",
+    "UndoHandler": "clusters.cleanup.undo:UndoHandler",
+    "begin_fault": "clusters.cleanup.undo:begin",
+    "end_fault": "clusters.cleanup.undo:end",
     "DriftRule": "core.add_ons:DriftRule",
     "ExemptingAnnotation": "core.add_ons:ExemptingAnnotation",
     "GracefulShutdown": "core.add_ons:GracefulShutdown",
@@ -219,8 +232,8 @@ _EXPORTS = {
     "AlertWatcher": "disaster_recovery.failover.scenarios.alert_watch:AlertWatcher",
     "FederationEngine": "disaster_recovery.multicluster.engines:FederationEngine",
     "HubEngine": "disaster_recovery.multicluster.hub:HubEngine",
-    "WorkflowEngine": "drills.workflow_engines:WorkflowEngine",
-    "WorkflowStatus": "drills.workflow_engines:WorkflowStatus",
+    "WorkflowEngine": "drills.step_kinds.workflow_engines:WorkflowEngine",
+    "WorkflowStatus": "drills.step_kinds.workflow_engines:WorkflowStatus",
     "ChaosEngine": "faults.chaos.engine:ChaosEngine",
     "ContainerKiller": "faults.chaos.engine:ContainerKiller",
     "ManifestEngine": "faults.chaos.engine:ManifestEngine",
@@ -235,46 +248,46 @@ _EXPORTS = {
     "Measurement": "faults.probes.measurement:Measurement",
     "MetricSource": "faults.probes.metric_sources:MetricSource",
     "MetricsClient": "faults.probes.metric_sources:MetricsClient",
-    "SqlRefused": "faults.probes.stores:SqlRefused",
-    "Outcome": "faults.probes.writes:Outcome",
-    "Record": "faults.probes.writes:Record",
+    "SqlRefused": "faults.probes.data_loss.stores:SqlRefused",
+    "Outcome": "faults.probes.data_loss.writes:Outcome",
+    "Record": "faults.probes.data_loss.writes:Record",
     "AddressRange": "rules.address_ranges:AddressRange",
     "Membership": "rules.address_ranges:Membership",
     "RangeSource": "rules.address_ranges:RangeSource",
     "Cause": "rules.catalogue:Cause",
     "check": "rules.catalogue:check",
     "Judge": "rules.judge:Judge",
-    "ManifestLinter": "rules.lint.chaos_linters:ManifestLinter",
-    "ConfigFormat": "rules.lint.config_files:ConfigFormat",
+    "ManifestLinter": "rules.lint.for_systems.chaos_linters:ManifestLinter",
+    "ConfigFormat": "rules.lint.for_systems.config_files:ConfigFormat",
     "Container": "rules.lint.containers.pods:Container",
     "Scope": "rules.lint.containers.pods:Scope",
-    "PassiveResources": "rules.lint.custom_resources:PassiveResources",
+    "PassiveResources": "rules.lint.for_systems.custom_resources:PassiveResources",
     "ALL_IMAGES": "rules.lint.declarations:ALL_IMAGES",
     "formats_in": "rules.lint.declarations:formats_in",
     "lint_rule": "rules.lint.declarations:lint_rule",
     "FieldPath": "rules.lint.engine.finding:FieldPath",
     "Rule": "rules.lint.engine.finding:Rule",
-    "ReleaseKind": "rules.lint.skipped:ReleaseKind",
-    "LintSupport": "rules.lint.support:LintSupport",
-    "Image": "rules.lint.system_rules:Image",
-    "LintRules": "rules.lint.system_rules:LintRules",
-    "TextFormat": "rules.lint.text_files:TextFormat",
+    "ReleaseKind": "rules.lint.sources.skipped:ReleaseKind",
+    "LintSupport": "rules.lint.for_systems.support:LintSupport",
+    "Image": "rules.lint.for_systems.system_rules:Image",
+    "LintRules": "rules.lint.for_systems.system_rules:LintRules",
+    "TextFormat": "rules.lint.for_systems.text_files:TextFormat",
     "GuestModel": "rules.tenancy.guests.model:GuestModel",
-    "NamespaceManager": "rules.tenancy.namespace_owners:NamespaceManager",
+    "NamespaceManager": "rules.tenancy.discovery.namespace_owners:NamespaceManager",
     "NetworkAddon": "rules.tenancy.network.addons:NetworkAddon",
     "PolicyEffect": "rules.tenancy.network.addons:PolicyEffect",
     "AdmissionEngine": "rules.tenancy.policy_engines:AdmissionEngine",
     "TenancyModel": "rules.tenancy.tenant:TenancyModel",
     "Tenant": "rules.tenancy.tenant:Tenant",
     "WorkloadKind": "rules.workloads.custom_kinds:WorkloadKind",
-    "IngressController": "rules.workloads.ingresses:IngressController",
-    "FlowRelay": "rules.workloads.network_components:FlowRelay",
-    "NetworkComponent": "rules.workloads.network_components:NetworkComponent",
-    "NodeAutoscaler": "rules.workloads.node_autoscalers:NodeAutoscaler",
+    "IngressController": "rules.workloads.networking.ingresses:IngressController",
+    "FlowRelay": "rules.workloads.networking.network_components:FlowRelay",
+    "NetworkComponent": "rules.workloads.networking.network_components:NetworkComponent",
+    "NodeAutoscaler": "rules.workloads.cluster_nodes.node_autoscalers:NodeAutoscaler",
     "WorkloadOperator": "rules.workloads.operators:WorkloadOperator",
     "Problem": "rules.workloads.resource_checks:Problem",
     "resource_check": "rules.workloads.resource_checks:resource_check",
-    "RouteAPI": "rules.workloads.route_apis:RouteAPI",
+    "RouteAPI": "rules.workloads.networking.route_apis:RouteAPI",
 }
 """Where each name of the block for type checkers is defined. A test keeps the two equal."""
 

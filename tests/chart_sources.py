@@ -8,7 +8,7 @@ from pathlib import Path
 
 import yaml
 
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 
 GIT_ENVIRONMENT = {
     "GIT_CONFIG_GLOBAL": os.devnull,

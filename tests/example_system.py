@@ -13,7 +13,8 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.core import processes, registry
+from pytest_k8sha.core import registry
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.lint import rules
 

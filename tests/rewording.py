@@ -6,8 +6,9 @@ import copy
 import random
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.reports import teams, threshold
+from pytest_k8sha.reports import threshold
 from pytest_k8sha.reports.merge import merge
+from pytest_k8sha.reports.ownership import teams
 from pytest_k8sha.reports.problems import problems, todo_list
 
 if TYPE_CHECKING:

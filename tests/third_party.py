@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha.core import garbage_collection
+from pytest_k8sha.core.runtime import garbage_collection
 
 SOURCES = tomllib.loads((Path(__file__).parents[1] / "ci/test-data.toml").read_text("utf-8"))[
     "source"

@@ -36,10 +36,10 @@ OTHER_NAMES = {
     "pytest_k8sha.faults.chaos.experiment": ["Experiment"],
     "pytest_k8sha.faults.chaos.spec": ["order"],
     "pytest_k8sha.faults.probes.interval": ["Interval"],
-    "pytest_k8sha.faults.probes.ledger": ["Ledger"],
-    "pytest_k8sha.faults.probes.stores": ["ConfigMapStore"],
-    "pytest_k8sha.faults.probes.writer": ["LedgerWriter"],
-    "pytest_k8sha.suites.availability.storage": ["Storage"],
+    "pytest_k8sha.faults.probes.data_loss.ledger": ["Ledger"],
+    "pytest_k8sha.faults.probes.data_loss.stores": ["ConfigMapStore"],
+    "pytest_k8sha.faults.probes.data_loss.writer": ["LedgerWriter"],
+    "pytest_k8sha.suites.availability.stateful.storage": ["Storage"],
     "pytest_k8sha.systems.chaos_mesh": ["build"],
 }
 """What the manual and the examples import from other modules. A row here makes the name public."""

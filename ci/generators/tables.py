@@ -11,7 +11,7 @@ from pytest_k8sha.cli.app import app
 from pytest_k8sha.faults.probes.traffic_thresholds import DEFAULTS
 from pytest_k8sha.rules import mutants, permissions
 from pytest_k8sha.rules.catalogue import Catalogue
-from pytest_k8sha.suites.availability.control_plane_thresholds import GOALS
+from pytest_k8sha.suites.availability.control_plane.control_plane_thresholds import GOALS
 
 ROOT = Path(__file__).resolve().parents[2]
 ROLE = "<!-- The role is made by ci/docs. -->\n"

@@ -13,8 +13,8 @@ import click
 from ci.runner import changes, history, rotation
 from ci.runner.lanes import MACHINE, QUICK, ROOT, Lane, chosen, from_environment
 from ci.runner.scheduler import PLACES, Scheduler
+from pytest_k8sha.core.runtime.signals import Interruption
 from pytest_k8sha.core.settings import Settings
-from pytest_k8sha.core.signals import Interruption
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

@@ -9,7 +9,7 @@ import tempfile
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 
 SESSION = 8 * 3600
 """Seconds. Where nothing else tells which version was tested last, it is the newest that is so much older than this."""

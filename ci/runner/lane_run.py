@@ -11,7 +11,8 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from ci.runner.lanes import ROOT, Lane
-from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.runtime import processes
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence

@@ -11,7 +11,7 @@ from ci.runner import history
 from ci.runner.lane_run import LaneRun, counts, end
 from ci.runner.lanes import ROOT, Lane
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.processes import usable_cores
+from pytest_k8sha.core.runtime.processes import usable_cores
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping

@@ -16,7 +16,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha.core import clock, processes, wait
+from pytest_k8sha.core import clock, wait
+from pytest_k8sha.core.runtime import processes
 
 if TYPE_CHECKING:
     from collections.abc import Generator

@@ -1,1 +1,1 @@
-from pytest_k8sha.clusters.kube.quantity import *
+from pytest_k8sha.core.kubernetes.quantity import *

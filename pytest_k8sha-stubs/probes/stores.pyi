@@ -1,1 +1,1 @@
-from pytest_k8sha.faults.probes.stores import *
+from pytest_k8sha.faults.probes.data_loss.stores import *

@@ -1,1 +1,1 @@
-from pytest_k8sha.faults.probes.writer import *
+from pytest_k8sha.faults.probes.data_loss.writer import *

@@ -1,1 +1,1 @@
-from pytest_k8sha.faults.probes.ledger import *
+from pytest_k8sha.faults.probes.data_loss.ledger import *

@@ -1,1 +1,1 @@
-from pytest_k8sha.suites.availability.storage import *
+from pytest_k8sha.suites.availability.stateful.storage import *

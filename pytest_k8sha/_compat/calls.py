@@ -40,7 +40,7 @@ REPLACEMENTS = {
     "recorder": "its attribute recorder",
     "row_clusters": "Row.cells",
     "row_verdicts": "Row.group.results",
-    "runs_in": "pytest_k8sha.rules.workloads.singletons.runs_in",
+    "runs_in": "pytest_k8sha.rules.workloads.scaling.singletons.runs_in",
     "session_told": "Session.reported_clusters",
     "threshold": "its attribute threshold",
     "timeline_demands": "Timeline.objective",
@@ -202,7 +202,7 @@ finding_field = property(lambda finding: finding.location.field)
 
 
 def runs_in(self: Any, container: Any) -> Any:
-    return _current("rules.workloads.singletons").runs_in(self, container)
+    return _current("rules.workloads.scaling.singletons").runs_in(self, container)
 
 
 def rule_with_scope(rule: Any, applied: Any, scope: Any) -> Any:

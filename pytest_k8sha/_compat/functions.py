@@ -32,7 +32,7 @@ def defer() -> None:
 def lines(session: Any, record: Any) -> Iterator[dict[str, Any]]:
     """Yields the line of the record for each cluster that has patches, and whose losses were rehearsed."""
     from pytest_k8sha import reports
-    from pytest_k8sha.plugin.patch_rehearsal import rehearse
+    from pytest_k8sha.plugin.rehearsals.patch_rehearsal import rehearse
 
     clusters: list[str] = []
     for result in reports.load([record]).results:

@@ -9,7 +9,7 @@ from functools import wraps
 from typing import Any
 from weakref import WeakKeyDictionary
 
-from pytest_k8sha.suites.availability.rehearsed_losses import Sweeps
+from pytest_k8sha.suites.availability.rehearsals.rehearsed_losses import Sweeps
 from pytest_k8sha.whatif.copies import Copies
 
 LAST_SWEEP: WeakKeyDictionary[Any, Any] = WeakKeyDictionary()

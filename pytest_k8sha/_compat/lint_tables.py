@@ -9,8 +9,8 @@ from pytest_k8sha.rules.lint.containers import (
     servers,
 )
 from pytest_k8sha.rules.lint.declarations import declared_in
+from pytest_k8sha.rules.lint.for_systems.system_rules import LintRules
 from pytest_k8sha.rules.lint.rule_runner import BUILT_IN
-from pytest_k8sha.rules.lint.system_rules import LintRules
 
 OBJECT_RULES, STATEFUL_RULES, FEDERATION_RULES, TENANCY_RULES = (
     tuple(rule for rule in reference.rules() if f"LNT-{first:03}" <= rule.id <= f"LNT-{last:03}")

@@ -13,11 +13,11 @@ from pytest_k8sha._compat.deprecation import warn
 from pytest_k8sha._compat.parameters import PARAMETERS
 
 MEMBERS = {
-    "core.signals": {
+    "core.runtime.signals": {
         "Interruption.heed": "install_handlers",
         "Interruption.let_go": "restore_handlers",
     },
-    "cli.drill_keyboard": {
+    "cli.drills.drill_keyboard": {
         f"Keyboard.{name}": f":keyboard_{name}" for name in ("answer", "error", "line")
     },
     "core.add_ons": {"SingletonProgram.runs_in": ":runs_in"},
@@ -48,7 +48,7 @@ MEMBERS = {
         "Row.clusters": ":row_clusters",
         "Row.verdicts": ":row_verdicts",
     },
-    "reports.timeline": {
+    "reports.sections.timeline": {
         **{f"{name}.__init__": f":{name.lower()}" for name in ("Clause", "Window")},
         "Timeline.demands": ":timeline_demands",
     },
@@ -56,19 +56,23 @@ MEMBERS = {
         "TrialThreshold.__init__": ":trial_fields",
         "TrialThreshold.felt": ":objective_text",
     },
-    "suites.availability.draining": {
+    "suites.availability.disruptions.draining": {
         "DrainResult.__init__": ":trial_fields",
         "DrainResult.demand": ":threshold",
     },
-    "suites.availability.node_loss": {
+    "suites.availability.disruptions.node_loss": {
         "NodeLossResult.__init__": ":trial_fields",
         "NodeLossResult.demand": ":threshold",
         "NodeLossResult.film": ":recorder",
     },
-    "suites.availability.loss_measurement": {"LossMeasurement.unsteady": "judge_unsteady"},
-    "suites.availability.pod_loss": {"PodTarget.see": "record_pod"},
-    "suites.availability.pod_rescheduling": {"AffectedWorkload.stays": "tolerates_loss"},
-    "suites.availability.rollouts": {
+    "suites.availability.control_plane.loss_measurement": {
+        "LossMeasurement.unsteady": "judge_unsteady"
+    },
+    "suites.availability.disruptions.pod_loss": {"PodTarget.see": "record_pod"},
+    "suites.availability.disruptions.pod_rescheduling": {
+        "AffectedWorkload.stays": "tolerates_loss"
+    },
+    "suites.availability.disruptions.rollouts": {
         "Rollout.hanging": "pods_without_image",
         "RolloutManager.strand": "roll_out_unpullable_image",
         "RolloutManager.take_back": "roll_back",
@@ -86,25 +90,25 @@ MEMBERS = {
         "Postgres.led": "await_leader",
         "Postgres.way_back": "drop_tables_undo",
     },
-    "suites.tenancy.fairness": {"Sample.told": "is_conclusive"},
+    "suites.tenancy.fair_share.fairness": {"Sample.told": "is_conclusive"},
     "rules.judge": {
         "Judge.ok": "passed",
         "Judge.bad": "failed",
         "Judge.unsure": "inconclusive",
         "Judge.skip": "skipped",
     },
-    "rules.tenancy.access": {"Pair.everybodys": "granted_to_everybody"},
+    "rules.tenancy.permissions.access": {"Pair.everybodys": "granted_to_everybody"},
     "rules.tenancy.network.admin": {
         "AdminPort.holds": ":admin_port_holds",
         "PodsIn.holds": ":pods_in_holds",
         "Subject.holds": ":subject_holds",
     },
-    "rules.tenancy.network.connectivity_matrix": {"Table.saw": "result_of"},
+    "rules.tenancy.network.probing.connectivity_matrix": {"Table.saw": "result_of"},
     "rules.tenancy.network.tenant_connections": {
         "TenantConnections.__init__": ":tenant_connections"
     },
     "rules.workloads.model": {"Inventory.whereabouts": "domains_by_node"},
-    "rules.workloads.webhooks": {"Hook.shuts_itself_out": "blocks_own_pods"},
+    "rules.workloads.admission.webhooks": {"Hook.shuts_itself_out": "blocks_own_pods"},
     "faults.calls.agent.calls": {
         "Caller.__init__": "call_agent:caller_init",
         "Caller.expired": "call_agent:caller_expired",

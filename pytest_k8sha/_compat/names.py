@@ -3,7 +3,7 @@
 NAMES = {
     "core.model": {"Finding": "core.finding:Finding"},
     "core.plan_file": {"mistakes_of": "core.yaml_io.models:errors_of"},
-    "core.processes": {"go_first": "raise_priority", "naming": "processes_by_path"},
+    "core.runtime.processes": {"go_first": "raise_priority", "naming": "processes_by_path"},
     "core.yaml_io": {"dumped": "dump_round_trip"},
     "core.yaml_io.tree": {
         "MAX_DEPTH": "core.limits:DEPTH",
@@ -83,30 +83,30 @@ NAMES = {
     },
     "faults.chaos.terms": {"strange": "unknown_annotations"},
     "rules.mutants": {
-        "Step": "clusters.kube.patches:Step",
-        "merge": "clusters.kube.patches:merge",
-        "take": "clusters.kube.patches:apply_step",
+        "Step": "core.kubernetes.patches:Step",
+        "merge": "core.kubernetes.patches:merge",
+        "take": "core.kubernetes.patches:apply_step",
     },
     "cli.failover": {
         "example": "systems.haproxy.subcommands:example",
         "gate": "systems.haproxy.subcommands:gate",
     },
-    "cli.first_test": {"LONGEST": "MAX_INLINE"},
-    "cli.history": {"LISTED": "_compat.constants:HISTORY_LISTED"},
-    "cli.run": {
-        "WIDTH": "cli.run_outcome:WIDTH",
-        "WORST": "cli.run_outcome:WORST",
+    "cli.project.first_test": {"LONGEST": "MAX_INLINE"},
+    "cli.production.history": {"LISTED": "_compat.constants:HISTORY_LISTED"},
+    "cli.checks.run": {
+        "WIDTH": "cli.checks.run_outcome:WIDTH",
+        "WORST": "cli.checks.run_outcome:WORST",
         "OUT": "cli.options:OUT",
         "FAIL_ON": "cli.options:FAIL_ON",
-        "Selection": "cli.check_selection:Selection",
-        "INI": "cli.pytest_process:INI",
-        "QUIET": "cli.pytest_process:QUIET",
-        "RECORD": "cli.pytest_process:RECORD",
-        "exit_code": "cli.pytest_process:exit_code",
-        "quiet_pytest": "cli.pytest_process:quiet_pytest",
+        "Selection": "cli.checks.check_selection:Selection",
+        "INI": "cli.checks.pytest_process:INI",
+        "QUIET": "cli.checks.pytest_process:QUIET",
+        "RECORD": "cli.checks.pytest_process:RECORD",
+        "exit_code": "cli.checks.pytest_process:exit_code",
+        "quiet_pytest": "cli.checks.pytest_process:quiet_pytest",
     },
-    "cli.run_outcome": {"LOOKED_AT": "MAX_EARLIER_RECORDS", "Outcome": "RunOutcome"},
-    "cli.verify": {"PROBLEMS": "MAX_PROBLEMS"},
+    "cli.checks.run_outcome": {"LOOKED_AT": "MAX_EARLIER_RECORDS", "Outcome": "RunOutcome"},
+    "cli.audits.verify": {"PROBLEMS": "MAX_PROBLEMS"},
     "disaster_recovery.multicluster.cluster_status": {
         "Object": "clusters.kube.resources:Object",
         "ASKED": "LATENCY_SAMPLES",
@@ -135,8 +135,8 @@ NAMES = {
     "clusters.capabilities": {"PATIENCE": "RETRY_TIMEOUT"},
     "clusters.verbs.port_forward": {"PATIENCE": "CONNECT_TIMEOUT"},
     "clusters.verbs.pods": {
-        "condition": "clusters.kube.objects:condition",
-        "is_ready": "clusters.kube.objects:is_serving",
+        "condition": "core.kubernetes.objects:condition",
+        "is_ready": "core.kubernetes.objects:is_serving",
     },
     "clusters.verbs.sources": {"INSTALLED": "systems.helm.charts:INSTALLED"},
     "disaster_recovery.continuity.documents": {
@@ -151,8 +151,8 @@ NAMES = {
         "Writing": "ConcurrentWrites",
     },
     "disaster_recovery.databases.operators": {"plugs": "registered"},
-    "drills.workload_causes": {"NAMES": "core.text:LISTED"},
-    "drills.actions": {"manual": "drills.questions:ask"},
+    "drills.outage_causes.workload_causes": {"NAMES": "core.text:LISTED"},
+    "drills.step_kinds.actions": {"manual": "drills.step_kinds.questions:ask"},
     "drills.context": {"Outcome": "StepOutcome"},
     "drills.monitor": {"Measurement": "ObjectiveResult"},
     "disaster_recovery.failover.mechanisms.factory": {
@@ -183,24 +183,26 @@ NAMES = {
         "ENOUGH": "MIN_RESPONSES",
     },
     "disaster_recovery.failover.tcp_forwarder": {"Wires": "TcpForwarder"},
-    "clusters.faults": {"Made": "clusters.setup_verbs:T"},
+    "clusters.faults": {"Made": "clusters.methods.setup_verbs:T"},
     "clusters.identity": {"SameCluster": "DuplicateCluster", "twins": "duplicates"},
     "clusters.provisioner": {"Keeper": "ClusterProvisioner"},
-    "clusters.recover": {
-        "ClusterRecreated": "clusters.run_recovery:ClusterRecreated",
-        "MadeAnew": "clusters.run_recovery:ClusterRecreated",
-        "WORKER_GRACE": "clusters.run_recovery:WORKER_GRACE",
+    "clusters.cleanup.recover": {
+        "ClusterRecreated": "clusters.cleanup.run_recovery:ClusterRecreated",
+        "MadeAnew": "clusters.cleanup.run_recovery:ClusterRecreated",
+        "WORKER_GRACE": "clusters.cleanup.run_recovery:WORKER_GRACE",
         "UNFINISHED_GRACE": "clusters.runs:UNFINISHED_GRACE",
     },
-    "clusters.undo": {"Apart": "OutOfClusterUndo"},
-    "clusters.volume_cleanup": {"Made": "ProvisionedResource"},
+    "clusters.cleanup.undo": {"Apart": "OutOfClusterUndo"},
+    "clusters.cleanup.volume_cleanup": {"Made": "ProvisionedResource"},
     "clusters.kube.apiservers": {"listed": "endpoints"},
-    "clusters.kube.client": {"LONGEST_MESSAGE": "clusters.kube.responses:LONGEST_MESSAGE"},
+    "clusters.kube.client": {
+        "LONGEST_MESSAGE": "clusters.kube.transport.responses:LONGEST_MESSAGE"
+    },
     "clusters.kube.etcd_space": {"empty": "compact_and_defragment", "raised": "nospace_alarms"},
-    "clusters.kube.exec_session": {"Ended": "CommandEnded", "Talk": "ExecSession"},
+    "clusters.kube.streaming.exec_session": {"Ended": "CommandEnded", "Talk": "ExecSession"},
     "clusters.kube.kubeconfig": {
-        "POOL": "clusters.kube.connection:POOL",
-        "warm": "clusters.kube.connection:warm",
+        "POOL": "clusters.kube.transport.connection:POOL",
+        "warm": "clusters.kube.transport.connection:warm",
     },
     "clusters.kube.manifests": {
         "Model": "core.yaml_io.models:Model",
@@ -215,13 +217,13 @@ NAMES = {
         "VELERO_CLAIM": "systems.velero:VELERO_CLAIM",
         "later": "changed_after_backup",
     },
-    "clusters.kube.quantity": {"spell": "format_quantity"},
-    "rules.lint.files": {
-        "KUSTOMIZATIONS": "rules.lint.unrendered:KUSTOMIZATIONS",
+    "core.kubernetes.quantity": {"spell": "format_quantity"},
+    "rules.lint.sources.files": {
+        "KUSTOMIZATIONS": "rules.lint.sources.unrendered:KUSTOMIZATIONS",
         "REFERENCES": "_compat.constants:REFERENCES",
     },
     "rules.lint.manifest_set": {"CONTROLLER_LABELS": "_compat.system_constants:CONTROLLER_LABELS"},
-    "rules.lint.mistakes": {
+    "rules.lint.for_systems.mistakes": {
         "HIDDEN_FAILURE": "rules.lint.containers.backups:HIDDEN_FAILURE",
         "MISSING_PROGRAM": "rules.lint.containers.scripts:MISSING_PROGRAM",
         "UNDEFINED": "rules.lint.containers.scripts:UNDEFINED",
@@ -231,13 +233,13 @@ NAMES = {
         "Location": "rules.lint.engine.finding:FieldPath",
         "Mistake": "_compat.lint:Mistake",
     },
-    "rules.lint.federation": {
+    "rules.lint.for_systems.federation": {
         "BLIND_CHECK": "rules.lint.containers.health_checks:BLIND_CHECK",
         "ONLY_SPOT": "systems.cluster_autoscaler.lint_rules:ONLY_SPOT",
         "PAGE": "rules.lint.engine.finding:LINT_DOCUMENT",
         "RULES": "_compat.lint_tables:FEDERATION_RULES",
     },
-    "rules.lint.network_rules": {
+    "rules.lint.for_systems.network_rules": {
         "CONTROL_PLANE": "systems.kubeadm.lint_rules:CONTROL_PLANE",
         "BACKENDS": "systems.haproxy.text_formats:BACKENDS",
         "VIRTUAL_ADDRESS": "systems.keepalived.text_formats:VIRTUAL_ADDRESS",
@@ -267,7 +269,7 @@ NAMES = {
         "IGNORED_SETTING": "systems.linkerd.policy_rules:IGNORED_SETTING",
         "PAGE": "rules.lint.engine.finding:LINT_DOCUMENT",
     },
-    "rules.lint.guest_rules": {
+    "rules.lint.for_systems.guest_rules": {
         "PAGE": "rules.lint.engine.finding:LINT_DOCUMENT",
         "for_linter": "combined",
     },
@@ -278,10 +280,10 @@ NAMES = {
     "rules.lint.containers.scripts": {"RULES": "_compat.lint_tables:SCRIPTS_RULES"},
     "rules.lint.containers.servers": {"RULES": "_compat.lint_tables:SERVERS_RULES"},
     "systems.linkerd.lint_rules": {"ANNOTATED": "systems.linkerd.policy_rules:ANNOTATED"},
-    "rules.lint.text_files": {"TextMistake": "_compat.lint:TextMistake"},
+    "rules.lint.for_systems.text_files": {"TextMistake": "_compat.lint:TextMistake"},
     "systems.vcluster.values": {"ValueMistake": "_compat.lint:ValueMistake"},
     "rules.lint.rule_runner": {"Outcome": "RuleResults"},
-    "rules.lint.objects": {
+    "rules.lint.sources.objects": {
         "CODES": "rules.lint.validation:CODES",
         "SPECIFIED": "rules.lint.kinds:SPECIFIED",
         "PAGE": "rules.lint.engine.finding:LINT_DOCUMENT",
@@ -301,50 +303,52 @@ NAMES = {
     "rules.lint.engine.structure": {"said": "describe_value"},
     "rules.lint.engine.text_edits": {"to_schedule": "systems.chaos_mesh.lint.legacy:to_schedule"},
     "reports.nightly.store": {"BucketStore": "systems.s3.record_stores:BucketStore"},
-    "plugin.cluster_locks": {"Turns": "ClusterLocks"},
-    "plugin.logs": {"ALL": "MAX_CLUSTER_BYTES", "EACH": "MAX_LOG_BYTES"},
+    "plugin.parallel.cluster_locks": {"Turns": "ClusterLocks"},
+    "plugin.output.logs": {"ALL": "MAX_CLUSTER_BYTES", "EACH": "MAX_LOG_BYTES"},
     "plugin.session": {"activate": "plugin.activation:activate"},
-    "plugin.terminal": {
-        "PATIENCE": "plugin.progress:DISPLAY_DELAY",
-        "Progress": "plugin.progress:Progress",
+    "plugin.output.terminal": {
+        "PATIENCE": "plugin.output.progress:DISPLAY_DELAY",
+        "Progress": "plugin.output.progress:Progress",
     },
-    "plugin.progress": {"PATIENCE": "DISPLAY_DELAY"},
+    "plugin.output.progress": {"PATIENCE": "DISPLAY_DELAY"},
     "plugin.unusable_clusters": {"demand": "require_usable"},
     "plugin.verdicts": {
-        "DIAGNOSTICS": "plugin.pytest_reports:DIAGNOSTICS",
-        "OTHERS_KEPT": "plugin.stored_findings:OTHERS_KEPT",
-        "PASSED_KEPT": "plugin.stored_findings:PASSED_KEPT",
-        "demand_of_cluster": "plugin.requirements:require_of_cluster",
+        "DIAGNOSTICS": "plugin.output.pytest_reports:DIAGNOSTICS",
+        "OTHERS_KEPT": "plugin.recording.stored_findings:OTHERS_KEPT",
+        "PASSED_KEPT": "plugin.recording.stored_findings:PASSED_KEPT",
+        "demand_of_cluster": "plugin.collection.requirements:require_of_cluster",
     },
-    "plugin.xdist": {
-        "FOLDER_DEADLINE": "plugin.xdist_files:FOLDER_DEADLINE",
+    "plugin.parallel.xdist": {
+        "FOLDER_DEADLINE": "plugin.parallel.xdist_files:FOLDER_DEADLINE",
         "greet": "send_rendezvous_path",
-        "run_folder": "plugin.xdist_files:run_folder",
+        "run_folder": "plugin.parallel.xdist_files:run_folder",
         "serve": "plugin.activation:serve",
         "spread": "use_worksteal",
     },
-    "faults.probes.control_plane": {
+    "faults.probes.cluster_health.control_plane": {
         "FRESH": "MAX_LEASE_AGE",
         "LISTED": "LISTING_TIMEOUT",
         "MEMBERS": "MIN_MEMBERS",
         "RENEWED": "RENEW_INTERVAL",
-        "judge_leaders": "faults.probes.leader_leases:judge_leaders",
+        "judge_leaders": "faults.probes.cluster_health.leader_leases:judge_leaders",
     },
-    "faults.probes.managed_control_plane": {"SERVICES": "_compat.system_constants:SERVICES"},
+    "faults.probes.cluster_health.managed_control_plane": {
+        "SERVICES": "_compat.system_constants:SERVICES"
+    },
     "faults.probes.measured_duration": {"Spell": "MeasuredDuration"},
-    "faults.probes.pod_client": {
+    "faults.probes.clients.pod_client": {
         "AGAIN": "RECONNECT_DELAY",
         "Errands": "PodProbeClient",
         "PACE": "TUNNEL_RATE",
         "Way": "AgentTunnel",
     },
-    "faults.probes.pod_requests": {"NO": "TARGET_ERRORS"},
-    "faults.probes.split_brain": {
+    "faults.probes.clients.pod_requests": {"NO": "TARGET_ERRORS"},
+    "faults.probes.data_loss.split_brain": {
         "Taken": "AcknowledgedWrite",
         "rivals": "find_split_brain",
         "turns": "writer_terms",
     },
-    "faults.probes.state_recorder": {
+    "faults.probes.cluster_health.state_recorder": {
         "EVERY": "POLL_INTERVAL",
         "Film": "StateRecorder",
         "Frame": "ClusterState",
@@ -372,7 +376,7 @@ NAMES = {
         "NOTHING": "NO_ERRORS",
         "REPLACED": "BRIEF_OUTAGE",
     },
-    "faults.probes.transition": {"Moment": "ObservedTransition"},
+    "faults.probes.cluster_health.transition": {"Moment": "ObservedTransition"},
     "clusters.providers.local.control": {
         "LocalFaults": "clusters.providers.local.faults:LocalFaults"
     },
@@ -382,7 +386,7 @@ NAMES = {
     },
     "clusters.providers.local.links": {"Ends": "MemberPorts", "Way": "LinkDirection"},
     "clusters.providers.local.programs": {"Found": "InstalledProgram"},
-    "reports.owners": {"NAME": "reports.legacy_findings:NAME"},
+    "reports.ownership.owners": {"NAME": "reports.legacy_findings:NAME"},
     "reports.problems.grouping": {"todo_list": "reports.problems.ranking:todo_list"},
     "reports.problems.objects": {
         name: f"_compat.problem_objects:{name}"
@@ -390,14 +394,14 @@ NAMES = {
     },
     "reports.whatif.rows": {"objects_in": "reports.legacy_findings:objects_in"},
     "reports.fault_table.evidence": {"moment": "reports.fields:moment"},
-    "reports.timeline": {"Demand": "Clause", "LONGEST": "reports.fields:LONGEST"},
-    "suites.availability.admission": {
+    "reports.sections.timeline": {"Demand": "Clause", "LONGEST": "reports.fields:LONGEST"},
+    "suites.availability.control_plane.admission": {
         "ASSIGNED": "CLUSTER_ASSIGNED_FIELDS",
         "COUNTED": "METRIC_TIMEOUT",
         "NOTE": "DRY_RUN_ANNOTATION",
         "WATCHED": "OBSERVE_SECONDS",
     },
-    "suites.availability.baseline": {
+    "suites.availability.disruptions.baseline": {
         "NOBODY": "NOT_PROBED",
         "REQUESTS": "MIN_REQUESTS",
         "SURE": "MIN_ERROR_BUDGET",
@@ -405,29 +409,31 @@ NAMES = {
         "for_everybody": "without_affinity",
     },
     "suites.availability.broken_workloads": {"RESTARTS": "CRASH_LOOP_RESTARTS"},
-    "suites.availability.certificates": {
+    "suites.availability.control_plane.certificates": {
         "PATIENCE": "HANDSHAKE_TIMEOUT",
         "judge": "judge_validity",
     },
-    "suites.availability.cluster_dns": {
+    "suites.availability.networking.cluster_dns": {
         "Object": "clusters.kube.resources:Object",
         "SETTLE": "RECOVERY_TIMEOUT",
         "SPACE": "NAMESPACE",
         "WATCHED": "OBSERVE_FOR",
         "asked": "dns_probe",
     },
-    "suites.availability.control_plane_loss": {
+    "suites.availability.control_plane.control_plane_loss": {
         "Bench": "LossMeasurement",
         "HOLD": "QUORUM_LOSS_SECONDS",
     },
-    "suites.availability.control_plane_thresholds": {"UNITS": "_compat.constants:THRESHOLD_UNITS"},
-    "suites.availability.data_persistence": {
+    "suites.availability.control_plane.control_plane_thresholds": {
+        "UNITS": "_compat.constants:THRESHOLD_UNITS"
+    },
+    "suites.availability.stateful.data_persistence": {
         "outlive": "check_data_after_restart",
         "FOLDER": "DATA_ANNOTATION",
         "Place": "DataFolder",
         "wipe": "remove_marker",
     },
-    "suites.availability.database_leader_loss": {
+    "suites.availability.stateful.database_leader_loss": {
         "DONE": "FAULT_DESCRIPTIONS",
         "LONGEST": "disaster_recovery.databases.failover_trial:LOCK_MARGIN",
         "SETTLE": "RESPONSE_TIMEOUT",
@@ -435,17 +441,17 @@ NAMES = {
         "SYNCHRONOUS": "systems.postgres.failover_remedies:SYNCHRONOUS",
         "WHOLE": "disaster_recovery.databases.failover_trial:REJOIN_TIMEOUT",
     },
-    "suites.availability.database_replication": {
+    "suites.availability.stateful.database_replication": {
         "BEHIND": "MAX_REPLICATION_LAG",
         "PLUGS": "_compat.system_constants:PLUGS",
     },
-    "suites.availability.draining": {
+    "suites.availability.disruptions.draining": {
         "Drained": "DrainResult",
         "not_in_vain": "require_workloads",
         "worker": "choose_worker",
     },
-    "suites.availability.encryption_and_audit": {"ARRIVES": "AUDIT_TIMEOUT"},
-    "suites.availability.etcd": {
+    "suites.availability.control_plane.encryption_and_audit": {"ARRIVES": "AUDIT_TIMEOUT"},
+    "suites.availability.control_plane.etcd": {
         "FULL": "systems.etcd.member_checks:NEARLY_FULL",
         "NEARLY_FULL": "systems.etcd.member_checks:NEARLY_FULL",
         "VOTERS": "MIN_VOTERS",
@@ -456,7 +462,7 @@ NAMES = {
         "judge_members": "systems.etcd.member_checks:judge_members",
         "judge_space": "systems.etcd.member_checks:judge_space",
     },
-    "suites.availability.ingress_certificates": {
+    "suites.availability.networking.ingress_certificates": {
         "Entrance": "TlsHost",
         "ISSUING": "systems.cert_manager.certificate_issuers:ISSUING",
         "SERVING": "_compat.system_constants:SERVING",
@@ -464,7 +470,7 @@ NAMES = {
         "look": "judge_hosts",
         "of_listener": "systems.gateway_api.tls_host_finders:of_listener",
     },
-    "suites.availability.ingress_controllers": {
+    "suites.availability.networking.ingress_controllers": {
         "told": "find_by_annotation",
         "published": "find_by_address",
         "labelled": "find_by_labels",
@@ -472,20 +478,20 @@ NAMES = {
         "gates": "served_ingresses",
         "KNOWN": "_compat.system_constants:KNOWN",
     },
-    "suites.availability.leader_election": {
+    "suites.availability.control_plane.leader_election": {
         "silence": "freeze_leaders",
         "replace": "kill_leaders",
         "ENDS": "FAULT_DESCRIPTIONS",
         "Succession": "LeaderChange",
     },
-    "suites.availability.node_loss": {
+    "suites.availability.disruptions.node_loss": {
         "Lost": "NodeLossResult",
         "keeper": "node_with_stateful_pods",
         "FREED": "RECREATE_TIMEOUT",
         "Share": "AffectedWorkload",
         "UNDECIDED": "HOLD_BEFORE_TAINT",
     },
-    "suites.availability.node_network_agents": {
+    "suites.availability.networking.node_network_agents": {
         "outlive": "check_agent_replacement",
         "Object": "clusters.kube.resources:Object",
         "BARRED": "DENIED_TIMEOUT",
@@ -496,7 +502,7 @@ NAMES = {
         "TAKEN": "ACTIONS",
         "WATCHED": "OBSERVE_SECONDS",
     },
-    "suites.availability.pod_loss": {
+    "suites.availability.disruptions.pod_loss": {
         "Taken": "PodTarget",
         "answering": "answering_pod",
         "chosen": "choose_targets",
@@ -504,7 +510,7 @@ NAMES = {
         "killings": "liveness_kills",
         "without": "report_untouched",
     },
-    "suites.availability.pod_rescheduling": {
+    "suites.availability.disruptions.pod_rescheduling": {
         "BEFORE": "READY_TIMEOUT",
         "NOTICED": "NOT_READY_TIMEOUT",
         "PACE": "NODE_EVICTION_INTERVAL",
@@ -512,36 +518,39 @@ NAMES = {
         "Watched": "AffectedWorkload",
         "lacking": "incomplete_workloads",
     },
-    "suites.availability.replica_loss": {
+    "suites.availability.disruptions.replica_loss": {
         "Asked": "ServiceProbe",
         "Loss": "ReplicaFault",
         "Row": "ReplicaSequence",
         "TURNS": "MAX_PODS",
     },
-    "suites.availability.rolling_update": {
+    "suites.availability.disruptions.rolling_update": {
         "strand": "roll_out_unpullable_image",
         "HANGING": "MIN_STALL_SECONDS",
-        "INIT_CONTAINER": "suites.availability.rollouts:INIT_CONTAINER",
-        "KINDS": "suites.availability.rollouts:KINDS",
+        "INIT_CONTAINER": "suites.availability.disruptions.rollouts:INIT_CONTAINER",
+        "KINDS": "suites.availability.disruptions.rollouts:KINDS",
         "NOWHERE": "UNPULLABLE_IMAGE",
-        "OURS": "suites.availability.rollouts:INIT_CONTAINER",
-        "Rollout": "suites.availability.rollouts:Rollout",
-        "STAMP": "suites.availability.rollouts:STAMP",
-        "STRATEGIC": "suites.availability.rollouts:STRATEGIC",
-        "Updated": "suites.availability.rollouts:Rollout",
+        "OURS": "suites.availability.disruptions.rollouts:INIT_CONTAINER",
+        "Rollout": "suites.availability.disruptions.rollouts:Rollout",
+        "STAMP": "suites.availability.disruptions.rollouts:STAMP",
+        "STRATEGIC": "suites.availability.disruptions.rollouts:STRATEGIC",
+        "Updated": "suites.availability.disruptions.rollouts:Rollout",
         "Updates": "RolloutManager",
-        "give_back": "suites.availability.rollouts:remove_init_container",
-        "remove_init_container": "suites.availability.rollouts:remove_init_container",
+        "give_back": "suites.availability.disruptions.rollouts:remove_init_container",
+        "remove_init_container": "suites.availability.disruptions.rollouts:remove_init_container",
         "unfit": "update_obstacle",
     },
-    "suites.availability.scaling": {"AGAIN": "METRICS_TIMEOUT", "YOUNG": "WARMUP_SECONDS"},
-    "suites.availability.sessions": {
+    "suites.availability.disruptions.scaling": {
+        "AGAIN": "METRICS_TIMEOUT",
+        "YOUNG": "WARMUP_SECONDS",
+    },
+    "suites.availability.networking.sessions": {
         "ENOUGH": "MIN_RESPONSES",
         "SLACK": "TIMEOUT_MARGIN",
         "Seat": "ClientSession",
         "keep": "delete_session_pods",
     },
-    "suites.availability.storage": {
+    "suites.availability.stateful.storage": {
         "Object": "clusters.kube.resources:Object",
         "CEPH": "systems.rook.checks:CEPH",
         "LONGHORN": "systems.longhorn.checks:LONGHORN",
@@ -549,7 +558,7 @@ NAMES = {
         "SERVERS": "systems.minio.checks:MIN_SERVERS",
         "STALE": "systems.rook.checks:MAX_HEALTH_AGE",
     },
-    "suites.availability.volume_provisioning": {
+    "suites.availability.stateful.volume_provisioning": {
         "Object": "clusters.kube.resources:Object",
         "DEFAULT": "DEFAULT_CLASS_ANNOTATION",
     },
@@ -594,28 +603,28 @@ NAMES = {
         "check_snapshots": "systems.csi_snapshots.snapshots:check_snapshots",
         "snapshots": "systems.csi_snapshots.snapshots:snapshots",
     },
-    "suites.tenancy.access_matrix": {
+    "suites.tenancy.rbac.access_matrix": {
         "answered": "reviews_work",
         "others": "platform_namespaces",
         "require_neighbour": "suites.tenancy.requirements:require_neighbour",
         "several": "suites.tenancy.requirements:require_neighbour",
     },
-    "suites.tenancy.admission_policies": {
+    "suites.tenancy.admission.admission_policies": {
         "FOREIGN": "FORBIDDEN_IMAGE",
         "SETTLING": "PROPAGATION_TIMEOUT",
     },
-    "suites.tenancy.bound_subjects": {"EVERYBODY": "_compat.constants:EVERYBODY"},
-    "suites.tenancy.creation": {
+    "suites.tenancy.rbac.bound_subjects": {"EVERYBODY": "_compat.constants:EVERYBODY"},
+    "suites.tenancy.provisioning.creation": {
         "ended": "deleted_afterwards",
         "judge_together": "judge_concurrent_creation",
     },
-    "suites.tenancy.escalation": {
+    "suites.tenancy.rbac.escalation": {
         "MACHINERY": "CLUSTER_CONFIGURATION",
         "NODE_PARTS": "NODE_SUBRESOURCES",
         "judge_machinery": "judge_cluster_configuration",
         "whoever": "users_and_accounts",
     },
-    "suites.tenancy.exemptions": {
+    "suites.tenancy.admission.exemptions": {
         "Doors": "SelectorExemptions",
         "MOST": "MAX_LABEL_CHANGES",
         "doors": "find_exemptions",
@@ -624,22 +633,22 @@ NAMES = {
         "spelt": "format_labels",
         "ways_out": "exempting_changes",
     },
-    "suites.tenancy.failure_policy": {
+    "suites.tenancy.admission.failure_policy": {
         "DEAD": "UNREACHABLE_URL",
         "EVERY": "OTHER_SERVERS_DELAY",
         "IN_FORCE": "PROPAGATION_TIMEOUT",
         "Twin": "FailingCopy",
         "twins_of": "failing_copies",
     },
-    "suites.tenancy.fairness": {
-        "API": "rules.tenancy.flow_control:API",
+    "suites.tenancy.fair_share.fairness": {
+        "API": "suites.tenancy.fair_share.flow_control:API",
         "CALM": "RETRY_PERIOD",
         "HANDS": "SENDER_THREADS",
         "HELD": "REQUEST_TIMEOUT",
-        "LEVEL_HEADER": "rules.tenancy.flow_control:LEVEL_HEADER",
-        "Level": "rules.tenancy.flow_control:Level",
+        "LEVEL_HEADER": "suites.tenancy.fair_share.flow_control:LEVEL_HEADER",
+        "Level": "suites.tenancy.fair_share.flow_control:Level",
         "NEVER": "FUTURE_RESOURCE_VERSION",
-        "SCHEMA_HEADER": "rules.tenancy.flow_control:SCHEMA_HEADER",
+        "SCHEMA_HEADER": "suites.tenancy.fair_share.flow_control:SCHEMA_HEADER",
         "SECONDS": "DURATION",
         "Seen": "FloodSamples",
         "TELLING": "MAX_LATE_SHARE",
@@ -649,9 +658,9 @@ NAMES = {
         "who_allowed": "explain_allowed",
         "works": "positive_control",
     },
-    "suites.tenancy.images": {"got": "image_state"},
-    "suites.tenancy.kubelet": {"DIAL": "CONNECT_TIMEOUT"},
-    "suites.tenancy.lifecycle": {
+    "suites.tenancy.pod_isolation.images": {"got": "image_state"},
+    "suites.tenancy.pod_isolation.kubelet": {"DIAL": "CONNECT_TIMEOUT"},
+    "suites.tenancy.provisioning.lifecycle": {
         "BEGUN": "DELETION_START_TIMEOUT",
         "GOING": "GARBAGE_COLLECTION_TIMEOUT",
         "STUCK": "STUCK_AFTER",
@@ -660,19 +669,22 @@ NAMES = {
         "settled": "remaining_objects",
         "sorts": "templates_in_use",
     },
-    "suites.tenancy.mounts": {
+    "suites.tenancy.pod_isolation.mounts": {
         "MAKERS": "POD_CREATING_KINDS",
         "judge_makers": "judge_pod_creators",
         "ways": "secret_references",
     },
-    "suites.tenancy.network": {
-        "NO_ANSWER": "suites.tenancy.network_findings:NO_ANSWER",
-        "holds": "rules.tenancy.network.connectivity_matrix:holds",
-        "judge_pairs": "suites.tenancy.network_findings:judge_pairs",
+    "suites.tenancy.network_isolation.network": {
+        "NO_ANSWER": "suites.tenancy.network_isolation.network_findings:NO_ANSWER",
+        "holds": "rules.tenancy.network.probing.connectivity_matrix:holds",
+        "judge_pairs": "suites.tenancy.network_isolation.network_findings:judge_pairs",
         "machinery": "infrastructure",
     },
-    "suites.tenancy.network_policies": {"residents": "tenant_pods", "strangers": "outside_sources"},
-    "suites.tenancy.noise": {
+    "suites.tenancy.network_isolation.network_policies": {
+        "residents": "tenant_pods",
+        "strangers": "outside_sources",
+    },
+    "suites.tenancy.fair_share.noise": {
         "BUSY": "MIN_CPU_SHARE",
         "MOST": "MAX_ALLOCATED_BYTES",
         "NOISE": "MIN_LOAD_SECONDS",
@@ -680,58 +692,67 @@ NAMES = {
         "Place": "NodeCapacity",
         "TAKE": "UNLIMITED_POD_BYTES",
         "Train": "RequestSeries",
-        "UNBOUNDED": "rules.tenancy.cpu_usage:UNBOUNDED",
+        "UNBOUNDED": "rules.tenancy.resource_usage.cpu_usage:UNBOUNDED",
         "ride": "send_requests",
     },
-    "suites.tenancy.placement": {"Trick": "PlacementAttempt", "tricks": "placement_attempts"},
-    "suites.tenancy.pod_exec": {
+    "suites.tenancy.admission.placement": {
+        "Trick": "PlacementAttempt",
+        "tricks": "placement_attempts",
+    },
+    "suites.tenancy.pod_isolation.pod_exec": {
         "PATIENCE": "PROXY_TIMEOUT",
         "SLICE": "suites.tenancy.forbidden_requests:STRATEGIC_MERGE",
         "Way": "ConnectionAttempt",
         "ways": "connection_attempts",
     },
-    "suites.tenancy.podsecurity": {
-        "CONTROLLER_DEADLINE": "suites.tenancy.podsecurity_workloads:CONTROLLER_DEADLINE",
-        "LEVELS": "suites.tenancy.podsecurity_labels:LEVELS",
-        "OLD": "suites.tenancy.podsecurity_labels:OLD",
+    "suites.tenancy.admission.podsecurity": {
+        "CONTROLLER_DEADLINE": "suites.tenancy.admission.podsecurity_workloads:CONTROLLER_DEADLINE",
+        "LEVELS": "suites.tenancy.admission.podsecurity_labels:LEVELS",
+        "OLD": "suites.tenancy.admission.podsecurity_labels:OLD",
         "WORST": "MOST_SEVERE",
-        "judge_deployment": "suites.tenancy.podsecurity_workloads:judge_deployment",
-        "judge_labels": "suites.tenancy.podsecurity_labels:judge_labels",
+        "judge_deployment": "suites.tenancy.admission.podsecurity_workloads:judge_deployment",
+        "judge_labels": "suites.tenancy.admission.podsecurity_labels:judge_labels",
     },
-    "suites.tenancy.podsecurity_labels": {"OLD": "MAX_VERSION_LAG"},
-    "suites.tenancy.preempt": {"IMMOVABLE": "FILLER_CLASS", "QUIET": "OBSERVATION_SECONDS"},
-    "suites.tenancy.probed_connections": {"AT_ONCE": "MAX_PARALLEL", "SETTLING": "POLICY_DELAY"},
-    "suites.tenancy.process_isolation": {
+    "suites.tenancy.admission.podsecurity_labels": {"OLD": "MAX_VERSION_LAG"},
+    "suites.tenancy.fair_share.preempt": {
+        "IMMOVABLE": "FILLER_CLASS",
+        "QUIET": "OBSERVATION_SECONDS",
+    },
+    "suites.tenancy.network_isolation.probed_connections": {
+        "AT_ONCE": "MAX_PARALLEL",
+        "SETTLING": "POLICY_DELAY",
+    },
+    "suites.tenancy.pod_isolation.process_isolation": {
         "FIRST": "PID_1_COMMAND",
         "OBEYED": "LABEL_PROPAGATION_TIMEOUT",
     },
-    "suites.tenancy.quota": {
-        "BOUNDED": "rules.tenancy.resource_limits:BOUNDED",
+    "suites.tenancy.fair_share.quota": {
+        "BOUNDED": "rules.tenancy.resource_usage.resource_limits:BOUNDED",
         "CONFLICT": "CONFLICT_TIMEOUT",
         "COPIES": "MAX_CONTAINERS",
         "FILL": "MAX_CREATED_OBJECTS",
         "RECOUNT": "RECOUNT_TIMEOUT",
-        "UNCOVERED": "suites.tenancy.quota_priorities:UNCOVERED",
+        "UNCOVERED": "suites.tenancy.fair_share.quota_priorities:UNCOVERED",
         "judge_keepers": "judge_write_access",
-        "judge_priorities": "suites.tenancy.quota_priorities:judge_priorities",
-        "judge_usage": "suites.tenancy.quota_usage:judge_usage",
+        "judge_priorities": "suites.tenancy.fair_share.quota_priorities:judge_priorities",
+        "judge_usage": "suites.tenancy.fair_share.quota_usage:judge_usage",
         "over": "pod_over_quota",
     },
-    "suites.tenancy.secrets": {
+    "suites.tenancy.rbac.secrets": {
         "owned": "suites.tenancy.requirements:require_created_tenants",
         "require_created_tenants": "suites.tenancy.requirements:require_created_tenants",
     },
-    "suites.tenancy.token": {
+    "suites.tenancy.pod_isolation.token": {
         "everywhere": "cluster_attempts",
         "judge_asked": "judge_automount",
         "within": "namespace_attempts",
     },
-    "suites.tenancy.visibility": {"NEXT_DOOR": "NEIGHBOUR_LISTS"},
-    "suites.tenancy.volumes": {
+    "suites.tenancy.rbac.visibility": {"NEXT_DOOR": "NEIGHBOUR_LISTS"},
+    "suites.tenancy.pod_isolation.volumes": {
         "SETTLE": "OBSERVATION_SECONDS",
         "judge_leavings": "judge_leftover_data",
     },
-    "suites.undo_handlers": {"MESH": "clusters.undo_names:MESH"},
+    "suites.undo_handlers": {"MESH": "clusters.cleanup.undo_names:MESH"},
     "systems.gateway_api.references": {"ACROSS_NAMESPACES": "_compat.constants:ACROSS_NAMESPACES"},
     "systems.gateway_api.route_host_checks": {"Object": "clusters.kube.resources:Object"},
     "systems.alertmanager.checks": {"judge_told": "judge_notifications"},
@@ -865,29 +886,31 @@ NAMES = {
     "systems.velero.hooks": {"ran": "judge_backup_hooks", "ran_after": "judge_restore_hooks"},
     "systems.velero.trial_restore": {"taken": "restore_duration"},
     "systems.velero.volumes": {"saved": "judge_volume_data", "came_back": "judge_restored_files"},
-    "rules.tenancy.access": {
+    "rules.tenancy.permissions.access": {
         "EVERYBODY": "_compat.system_constants:EVERYBODY",
-        "RULES": "rules.tenancy.authorizers:RULES",
-        "SAMPLES": "rules.tenancy.access_sample:SAMPLES",
+        "RULES": "rules.tenancy.permissions.authorizers:RULES",
+        "SAMPLES": "rules.tenancy.permissions.access_sample:SAMPLES",
         "decide": "review_access",
         "offered": "served_pairs",
     },
-    "rules.tenancy.container_logs": {
+    "rules.tenancy.failure_state.container_logs": {
         "BYTES": "MAX_LOG_BYTES",
         "CONTAINERS": "MAX_CONTAINERS",
         "LINES": "TAIL_LINES",
         "SIMULATED": "_compat.constants:SIMULATED",
     },
-    "rules.tenancy.diagnostics": {"OBJECTS": "rules.tenancy.object_reader:OBJECTS"},
+    "rules.tenancy.failure_state.diagnostics": {
+        "OBJECTS": "rules.tenancy.failure_state.object_reader:OBJECTS"
+    },
     "rules.tenancy.escape_pods": {
         "PATIENCE": "REQUEST_TIMEOUT",
-        "started": "clusters.kube.objects:has_started",
+        "started": "core.kubernetes.objects:has_started",
     },
-    "rules.tenancy.fixes.pod_specs": {
+    "suites.tenancy.fixes.pod_specs": {
         "LISTED": "rules.tenancy.messages:LISTED",
         "listed": "rules.tenancy.messages:listed",
     },
-    "rules.tenancy.grants": {
+    "rules.tenancy.permissions.grants": {
         "RULES": "MAX_RULES",
         "SUBJECTS": "MAX_FINDINGS",
         "spell": "format_rule",
@@ -898,14 +921,14 @@ NAMES = {
         "proved": "rules.tenancy.credentials:proved",
         "seen": "rules.tenancy.credentials:seen",
     },
-    "rules.tenancy.leftovers": {
+    "suites.tenancy.provisioning.leftovers": {
         "Left": "Leftover",
         "OTHERS": "GRANTING_KINDS",
         "PASSING": "TRANSIENT_KINDS",
         "names": "refers_to",
         "words_of": "identifiers_of",
     },
-    "rules.tenancy.namespace_owners": {
+    "rules.tenancy.discovery.namespace_owners": {
         "ADD_ONS": "_compat.system_constants:ADD_ONS",
         "ADD_ON_NAMESPACES": "rules.workloads.namespaces:ADD_ON_NAMESPACES",
         "COMMON_ADD_ON_NAMESPACES": "rules.workloads.namespaces:COMMON_ADD_ON_NAMESPACES",
@@ -924,13 +947,13 @@ NAMES = {
         "evaluate": "_compat.network_policies:evaluate",
         "side": "_compat.network_policies:side",
     },
-    "rules.tenancy.network.cases": {"Field": "PolicyTestBed"},
-    "rules.tenancy.network.connectivity_matrix": {
+    "suites.tenancy.network_isolation.cases": {"Field": "PolicyTestBed"},
+    "rules.tenancy.network.probing.connectivity_matrix": {
         "Seen": "ProbeResult",
         "owing": "enforcing_nodes",
     },
-    "rules.tenancy.network.convergence": {"patience_after": "probe_timeout_after"},
-    "rules.tenancy.network.dial": {
+    "suites.tenancy.network_isolation.convergence": {"patience_after": "probe_timeout_after"},
+    "rules.tenancy.network.probing.dial": {
         "Eyes": "ConnectivityProber",
         "PATIENCE": "PROBE_TIMEOUT",
         "sort": "classify",
@@ -944,7 +967,7 @@ NAMES = {
     "rules.tenancy.network.namespace_labels": {
         "relabelled": "rules.tenancy.network.reachability:relabelled"
     },
-    "rules.tenancy.network.new_pods": {
+    "suites.tenancy.network_isolation.new_pods": {
         "TRY": "CONNECT_TIMEOUT",
         "arrive": "probe_ingress_at_start",
         "leave": "probe_egress_at_start",
@@ -955,10 +978,10 @@ NAMES = {
         "Look": "LabelSet",
         "openings": "allowed_connections",
     },
-    "rules.tenancy.network.probe_pods": {
+    "rules.tenancy.network.probing.probe_pods": {
         "Ground": "ProbePods",
         "LEAST": "MIN_PROBES",
-        "is_ready": "clusters.kube.objects:is_ready",
+        "is_ready": "core.kubernetes.objects:is_ready",
         "start_failure": "clusters.helper_pods:start_failure",
         "trouble": "clusters.helper_pods:start_failure",
         "why": "clusters.helper_pods:status_summary",
@@ -966,7 +989,7 @@ NAMES = {
     "rules.tenancy.network.reachability": {
         "is_for_everybody": "rules.tenancy.network.kubernetes_steps:is_for_everybody"
     },
-    "rules.tenancy.network.survey": {
+    "suites.tenancy.network_isolation.survey": {
         "invite": "create_visitor_namespaces",
         "lift": "allow_all",
         "names": "dns_connections",
@@ -976,7 +999,7 @@ NAMES = {
     "rules.tenancy.network.tenant_connections": {
         "NO_NETWORK_POLICY": "_compat.constants:NO_NETWORK_POLICY"
     },
-    "rules.tenancy.network.timing": {
+    "suites.tenancy.network_isolation.timing": {
         "MOST": "MAX_TIMED_POLICIES",
         "Timed": "PolicyTiming",
         "turning": "decisive_connection",
@@ -993,9 +1016,12 @@ NAMES = {
         "gatekeeper_rules": "systems.gatekeeper.admission_engines:gatekeeper_rules",
         "kyverno_rules": "systems.kyverno.admission_engines:kyverno_rules",
     },
-    "rules.tenancy.rbac_equivalence": {"alike": "group_by_bindings", "spell": "format_namespaces"},
+    "suites.tenancy.rbac.rbac_equivalence": {
+        "alike": "group_by_bindings",
+        "spell": "format_namespaces",
+    },
     "rules.tenancy.template": {"COUNTED": "QUOTA_STATUS_TIMEOUT", "taken": "already_exists"},
-    "rules.tenancy.usage": {"is_strange": "counts_unknown_kind"},
+    "rules.tenancy.resource_usage.usage": {"is_strange": "counts_unknown_kind"},
     "whatif.change.effects": {
         name: f"_compat.results:{name}" for name in ("Effect", "skipped", "unknown")
     },
@@ -1005,22 +1031,22 @@ NAMES = {
     },
     "whatif.upgrade.plan": {"subject_of": "rules.workloads.objects:display_name"},
     "faults.chaos.effects.connectivity": {"Object": "clusters.kube.resources:Object"},
-    "rules.workloads.spread": {
-        "COMPARED": "rules.workloads.spread_remedies:COMPARED",
+    "rules.workloads.pod_placement.spread": {
+        "COMPARED": "rules.workloads.pod_placement.spread_remedies:COMPARED",
         "wishes": "spread_constraints",
     },
-    "rules.workloads.webhooks": {"Object": "clusters.kube.resources:Object"},
+    "rules.workloads.admission.webhooks": {"Object": "clusters.kube.resources:Object"},
     "rules.workloads.unmanaged_pods": {"groups": "_compat.functions:unmanaged_groups"},
     "rules.workloads.conflicts": {"LONG_PAUSE": "systems.argo_rollouts.workload_kinds:LONG_PAUSE"},
-    "rules.workloads.containers": {
-        "DEFAULT_GRACE": "rules.workloads.container_shutdown:DEFAULT_GRACE",
+    "rules.workloads.pod_specs.containers": {
+        "DEFAULT_GRACE": "rules.workloads.pod_specs.container_shutdown:DEFAULT_GRACE",
         "DRAINS": "_compat.system_constants:DRAINS",
         "GATEKEEPER_DELAY": "systems.gatekeeper:GATEKEEPER_DELAY",
         "GATEKEEPER_DELAY_SINCE": "systems.gatekeeper:GATEKEEPER_DELAY_SINCE",
-        "PROBES": "rules.workloads.container_probes:PROBES",
-        "TIME_TO_START": "rules.workloads.container_probes:TIME_TO_START",
+        "PROBES": "rules.workloads.pod_specs.container_probes:PROBES",
+        "TIME_TO_START": "rules.workloads.pod_specs.container_probes:TIME_TO_START",
     },
-    "rules.workloads.ingresses": {
+    "rules.workloads.networking.ingresses": {
         "CLASS_BY_DEFAULT": "systems.ingress_nginx.ingress_controllers:CLASS_BY_DEFAULT",
         "MIDDLEWARES": "systems.traefik.ingress_controllers:MIDDLEWARES",
         "NGINX": "systems.ingress_nginx.ingress_controllers:NGINX",
@@ -1044,10 +1070,12 @@ NAMES = {
         "HTTP": "faults.calls.runs:HTTP",
         "NotReady": "faults.calls.runs:NotReady",
     },
-    "plugin.fault_search": {"SECTION": "plugin.item_state:SEARCH_SECTION"},
-    "plugin.patch_rehearsal": {"lines": "_compat.functions:lines"},
+    "plugin.searches.fault_search": {"SECTION": "plugin.item_state:SEARCH_SECTION"},
+    "plugin.rehearsals.patch_rehearsal": {"lines": "_compat.functions:lines"},
     "rules.lint.constraints": {"PATCH": "_compat.constants:PATCH"},
-    "suites.availability.rehearsed_losses": {"LAST_SWEEP": "_compat.last_sweep:LAST_SWEEP"},
+    "suites.availability.rehearsals.rehearsed_losses": {
+        "LAST_SWEEP": "_compat.last_sweep:LAST_SWEEP"
+    },
     "rules.workloads.results": {
         "listed": "_compat.functions:listed",
         "RuleResult": "_compat.results:RuleResult",
@@ -1065,10 +1093,10 @@ NAMES = {
         "guards": "budget_selects",
         "serves": "rules.workloads.objects:is_serving",
     },
-    "rules.workloads.node_autoscalers": {
+    "rules.workloads.cluster_nodes.node_autoscalers": {
         "USUAL_ZONES": "systems.karpenter.node_autoscalers:USUAL_ZONES"
     },
-    "rules.workloads.node_lifecycle": {
+    "rules.workloads.cluster_nodes.node_lifecycle": {
         "JOINING_TAINTS": "_compat.system_constants:JOINING_TAINTS",
         "REMOVAL_TAINTS": "_compat.system_constants:REMOVAL_TAINTS",
     },
@@ -1082,14 +1110,14 @@ NAMES = {
         "STRIMZI_POD_SET": "systems.strimzi.workload_operators:STRIMZI_POD_SET",
         "TEMPORARY_LABELS": "_compat.system_constants:TEMPORARY_LABELS",
     },
-    "rules.workloads.references": {"IDLE": "rules.workloads.autoscalers:IDLE"},
-    "rules.workloads.scale_to_zero": {
+    "rules.workloads.references": {"IDLE": "rules.workloads.scaling.autoscalers:IDLE"},
+    "rules.workloads.scaling.scale_to_zero": {
         "AutoscalerProblem": "_compat.results:AutoscalerProblem",
         "knative_minimum": "systems.knative.workload_scalers:knative_minimum",
         "scaled_object": "systems.keda.autoscaler_generators:scaled_object",
         "scaled_object_name": "systems.keda.autoscaler_generators:scaled_object_name",
     },
-    "rules.workloads.service_frontends": {"Front": "ServiceFrontend"},
+    "rules.workloads.networking.service_frontends": {"Front": "ServiceFrontend"},
     "rules.workloads.scheduler.spread_terms": {
         "REVISION_LABELS": "_compat.system_constants:REVISION_LABELS"
     },

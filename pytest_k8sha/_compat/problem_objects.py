@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.reports.findings import BINDINGS
 from pytest_k8sha.reports.legacy_findings import parse_ref
-from pytest_k8sha.reports.owners import namespace_of_ref
+from pytest_k8sha.reports.ownership.owners import namespace_of_ref
 from pytest_k8sha.reports.problems.objects import problem_object
 
 if TYPE_CHECKING:

@@ -5,12 +5,15 @@ import re
 from pytest_k8sha.clusters.kube.normalize import RUN_LABELS
 from pytest_k8sha.disaster_recovery.multicluster.drift import DRIFT_RULES, optional_kinds
 from pytest_k8sha.faults.chaos.preflight import TEMPLATE_HASH_LABELS
-from pytest_k8sha.rules.tenancy.access import SELF_REVIEWS
-from pytest_k8sha.rules.tenancy.default_permissions import PUBLIC_BINDINGS
-from pytest_k8sha.rules.workloads import container_shutdown, custom_kinds, injectors, node_lifecycle
-from pytest_k8sha.rules.workloads.ingresses import INGRESS_CONTROLLERS
+from pytest_k8sha.rules.tenancy.permissions.access import SELF_REVIEWS
+from pytest_k8sha.rules.tenancy.permissions.default_permissions import PUBLIC_BINDINGS
+from pytest_k8sha.rules.workloads import custom_kinds
+from pytest_k8sha.rules.workloads.admission import injectors
+from pytest_k8sha.rules.workloads.cluster_nodes import node_lifecycle
 from pytest_k8sha.rules.workloads.namespaces import ADD_ON_NAMESPACES, COMMON_ADD_ON_NAMESPACES
+from pytest_k8sha.rules.workloads.networking.ingresses import INGRESS_CONTROLLERS
 from pytest_k8sha.rules.workloads.operators import WORKLOAD_OPERATORS
+from pytest_k8sha.rules.workloads.pod_specs import container_shutdown
 from pytest_k8sha.systems.aks import AKS
 from pytest_k8sha.systems.cloudnativepg.postgres_families import POSTGRES_FAMILIES as CLOUDNATIVEPG
 from pytest_k8sha.systems.eks import EKS

@@ -15,7 +15,7 @@ import click
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import K8shaError
-from pytest_k8sha.core.processes import usable_cores
+from pytest_k8sha.core.runtime.processes import usable_cores
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES, Settings
 
 if TYPE_CHECKING:
@@ -232,7 +232,7 @@ def _finder(settings: Settings, progress: Progress) -> Finder:
 
 def _go_version() -> str:
     """Returns the version and path of Go. Empty if it is not installed or does not run."""
-    from pytest_k8sha.core import processes
+    from pytest_k8sha.core.runtime import processes
 
     path = shutil.which("go")
     if not path:
@@ -284,7 +284,7 @@ def _machine(settings: Settings) -> Iterator[Item]:
 
 
 def _hostnames() -> Item:
-    from pytest_k8sha.core import processes
+    from pytest_k8sha.core.runtime import processes
 
     if processes.can_set_hostname():
         description = "each member of a local cluster gets its own"
@@ -315,7 +315,7 @@ def _ports() -> Item:
 
 def _leftovers(settings: Settings) -> Iterator[Item]:
     """Lists the runs that have not cleaned up: those that were killed, and those that are still running."""
-    from pytest_k8sha.clusters.recover import pending
+    from pytest_k8sha.clusters.cleanup.recover import pending
 
     runs = pending(settings)
     killed = [run for run, running in runs.items() if not running]

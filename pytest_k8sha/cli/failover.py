@@ -95,7 +95,7 @@ def failback(plan: Path, cluster: str) -> None:
 @contextmanager
 def _mechanism(plan: Path, cluster: str, ceiling: Impact) -> Iterator[tuple[Plan, Mechanism]]:
     """Yields a plan and its mechanism, with access to the cluster whose object the mechanism patches."""
-    from pytest_k8sha.cli.fleet import opened
+    from pytest_k8sha.cli.production.fleet import opened
     from pytest_k8sha.disaster_recovery.failover import plan as plans
     from pytest_k8sha.disaster_recovery.failover.mechanisms.factory import mechanism
 

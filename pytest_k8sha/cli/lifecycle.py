@@ -76,7 +76,7 @@ def _create_kept(
 ) -> dict[str, ClusterState]:
     """Creates the clusters. An interruption is reported at once, and deletes the clusters that were being created.
     Startup cannot be cancelled, so the deletion waits for it to finish."""
-    from pytest_k8sha.core import signals
+    from pytest_k8sha.core.runtime import signals
 
     before = set(keeper.places())
     with signals.Interruption() as interruption, ThreadPoolExecutor(max_workers=1) as pool:

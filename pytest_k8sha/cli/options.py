@@ -189,7 +189,8 @@ def _names(
 
 
 def teams(function: F) -> F:
-    """Adds ``--team`` and ``--namespace``, as ``team`` and ``namespace``: tuples for `reports.teams.select`."""
+    """Adds ``--team`` and ``--namespace``, as ``team`` and ``namespace``: tuples for
+    `reports.ownership.teams.select`."""
     function = click.option(
         "--namespace",
         multiple=True,
@@ -242,7 +243,7 @@ def api_only(function: F) -> F:
 
     @wraps(function)
     def command(*args: Any, **kwargs: Any) -> Any:
-        from pytest_k8sha.core.api_only import VARIABLE, enforced
+        from pytest_k8sha.core.network.api_only import VARIABLE, enforced
 
         is_requested = kwargs.pop("api_only", False) or os.environ.get(VARIABLE)
         with enforced() if is_requested else nullcontext():

@@ -33,8 +33,8 @@ KINDS = {
 
 _MODELS = {
     "tenant": "pytest_k8sha.rules.tenancy.template:TenantFile",
-    "tenants": "pytest_k8sha.rules.tenancy.mapping:MappingFile",
-    "prices": "pytest_k8sha.rules.tenancy.prices:Prices",
+    "tenants": "pytest_k8sha.rules.tenancy.discovery.mapping:MappingFile",
+    "prices": "pytest_k8sha.rules.tenancy.resource_usage.prices:Prices",
     "exceptions": "pytest_k8sha.reports.exceptions:ExceptionsFile",
     "controls": "pytest_k8sha.reports.controls:ControlMapping",
     "mutant": "pytest_k8sha.rules.mutants:Mutant",

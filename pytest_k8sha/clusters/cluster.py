@@ -9,27 +9,26 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.backup_verbs import BackupVerbs
 from pytest_k8sha.clusters.capabilities import Capabilities, probe
-from pytest_k8sha.clusters.chaos_verbs import ChaosVerbs
-from pytest_k8sha.clusters.fault_blocks import FaultBlocks
 from pytest_k8sha.clusters.faults import journalled
 from pytest_k8sha.clusters.journalled_storage import JournalledStorage
 from pytest_k8sha.clusters.kube import foreign_requests, kubeconfig
 from pytest_k8sha.clusters.kube.client import Client
-from pytest_k8sha.clusters.kube.list_cache import Snapshot
-from pytest_k8sha.clusters.kube.objects import group_of
-from pytest_k8sha.clusters.kube.retries import Retries
-from pytest_k8sha.clusters.reach_verbs import ReachVerbs
-from pytest_k8sha.clusters.resilience_verbs import ResilienceVerbs
-from pytest_k8sha.clusters.service_verbs import ServiceVerbs
-from pytest_k8sha.clusters.setup_verbs import SetupVerbs
+from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
+from pytest_k8sha.clusters.kube.transport.retries import Retries
+from pytest_k8sha.clusters.methods.backup_verbs import BackupVerbs
+from pytest_k8sha.clusters.methods.chaos_verbs import ChaosVerbs
+from pytest_k8sha.clusters.methods.fault_blocks import FaultBlocks
+from pytest_k8sha.clusters.methods.reach_verbs import ReachVerbs
+from pytest_k8sha.clusters.methods.resilience_verbs import ResilienceVerbs
+from pytest_k8sha.clusters.methods.service_verbs import ServiceVerbs
+from pytest_k8sha.clusters.methods.setup_verbs import SetupVerbs
+from pytest_k8sha.clusters.methods.write_verbs import WriteVerbs
 from pytest_k8sha.clusters.usage.source import TWIN_FILE, UsageSource
 from pytest_k8sha.clusters.verbs.images import replaced
 from pytest_k8sha.clusters.verbs.node_images import NodeImages
 from pytest_k8sha.clusters.verbs.sources import Source, read
-from pytest_k8sha.clusters.write_verbs import WriteVerbs
-from pytest_k8sha.core.caller import is_internal
+from pytest_k8sha.core.assertions.caller import is_internal
 from pytest_k8sha.core.errors import (
     ApiError,
     EnvironmentFailure,
@@ -37,6 +36,7 @@ from pytest_k8sha.core.errors import (
     UsageError,
     WaitTimeout,
 )
+from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import METADATA_SERVICE, NOWHERE, Impact, ObjectRef, Run, nonce
 from pytest_k8sha.core.safety.guard import Guard
@@ -597,7 +597,7 @@ class Cluster(
 
     def _request_certificate(self, user: str, groups: tuple[str, ...]) -> tuple[str, str]:
         """Returns a certificate and its key, from a CertificateSigningRequest that the administrator approves."""
-        from pytest_k8sha.clusters.kube.csr import signing_request
+        from pytest_k8sha.clusters.kube.auth.csr import signing_request
 
         key, request = signing_request(user, groups)
         csrs = self.resource("certificates.k8s.io/v1", "CertificateSigningRequest")

@@ -10,7 +10,9 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import (
+from pytest_k8sha.clusters.verbs.failures import in_crash_loop
+from pytest_k8sha.core.errors import K8shaError, WaitTimeout
+from pytest_k8sha.core.kubernetes.objects import (
     container_statuses,
     is_being_deleted,
     is_ready,
@@ -18,8 +20,6 @@ from pytest_k8sha.clusters.kube.objects import (
     value_at,
     waiting_reason,
 )
-from pytest_k8sha.clusters.verbs.failures import in_crash_loop
-from pytest_k8sha.core.errors import K8shaError, WaitTimeout
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.clusters.run import RunFolder
     from pytest_k8sha.clusters.spec import ClusterOrder, FleetSpec
-    from pytest_k8sha.core.processes import ProcessId
+    from pytest_k8sha.core.runtime.processes import ProcessId
     from pytest_k8sha.core.settings import Settings
 
 LOCK_DEADLINE = 1800.0

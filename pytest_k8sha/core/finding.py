@@ -7,9 +7,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import Any, Self, TypedDict, Unpack
 
+from pytest_k8sha.core.assertions.truth import is_true
 from pytest_k8sha.core.fix import Fix  # noqa: TC001 - `reports.fields` reads the annotation
 from pytest_k8sha.core.model import ObjectRef, Verdict
-from pytest_k8sha.core.truth import is_true
 
 NOT_APPLICABLE = "not-applicable"
 """The code of a subject that was read, and is exempt from the rule."""

@@ -9,7 +9,7 @@ from contextvars import ContextVar
 from typing import TYPE_CHECKING, NoReturn, TypeVar
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.condition_source import expression, operand
+from pytest_k8sha.core.assertions.condition_source import expression, operand
 from pytest_k8sha.core.errors import K8shaError, WaitFailed, WaitTimeout
 
 if TYPE_CHECKING:

@@ -12,7 +12,7 @@ from pydantic import BaseModel
 from pytest_k8sha.core import clock, files
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.core.plan_file import parse_date
-from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.safety.written_credentials import mask_prose
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.disaster_recovery.continuity.drill_record import same_person

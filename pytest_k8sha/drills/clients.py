@@ -7,23 +7,23 @@ from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters import undo
-from pytest_k8sha.clusters.kube import selectors
-from pytest_k8sha.clusters.undo_names import BOOK
+from pytest_k8sha.clusters.cleanup import undo
+from pytest_k8sha.clusters.cleanup.undo_names import BOOK
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, K8shaError
+from pytest_k8sha.core.kubernetes import selectors
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.drills import database_ledger
 from pytest_k8sha.drills.database_ledger import LeaderStore as LeaderStore
-from pytest_k8sha.faults.probes import ledger_stores
 from pytest_k8sha.faults.probes.api import apiread
 from pytest_k8sha.faults.probes.availability import availability
-from pytest_k8sha.faults.probes.ledger import Ledger
+from pytest_k8sha.faults.probes.data_loss import ledger_stores
+from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
+from pytest_k8sha.faults.probes.data_loss.stores import ConfigMapStore, HttpStore
 from pytest_k8sha.faults.probes.measurement import Measurement
 from pytest_k8sha.faults.probes.polling import Poller
 from pytest_k8sha.faults.probes.sample import Outcome, Sample
-from pytest_k8sha.faults.probes.stores import ConfigMapStore, HttpStore
 from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.rules.workloads.model import is_serving
 
@@ -31,9 +31,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.drills import spec
     from pytest_k8sha.drills.environment import Environment
+    from pytest_k8sha.faults.probes.data_loss.loss import Loss
+    from pytest_k8sha.faults.probes.data_loss.writer import Writer
     from pytest_k8sha.faults.probes.interval import Interval
-    from pytest_k8sha.faults.probes.loss import Loss
-    from pytest_k8sha.faults.probes.writer import Writer
 
 
 @dataclass(frozen=True)
@@ -191,7 +191,7 @@ def _store(options: spec.Ledger, environment: Environment, stack: ExitStack) -> 
         return str(store), store
 
     if options.storage_class:
-        from pytest_k8sha.faults.probes.volume_store import volume_store
+        from pytest_k8sha.faults.probes.data_loss.volume_store import volume_store
 
         cluster = environment.cluster(options.cluster)
         where = cluster.create_namespace("k8sha-drill"), options.storage_class, options.node

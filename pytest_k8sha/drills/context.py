@@ -12,8 +12,8 @@ from pytest_k8sha.core.errors import WaitTimeout
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.notifications.delivery import Delivery, Notification, send
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.drills.database_causes import DatabaseSearch
 from pytest_k8sha.drills.monitor import Monitor
+from pytest_k8sha.drills.outage_causes.database_causes import DatabaseSearch
 from pytest_k8sha.faults.chaos.experiment import ABORT_POLL_INTERVAL as LOOK_EVERY
 from pytest_k8sha.faults.chaos.experiment import Aborted, Experiment
 

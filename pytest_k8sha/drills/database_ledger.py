@@ -14,7 +14,7 @@ from pytest_k8sha.disaster_recovery.databases import operators
 from pytest_k8sha.disaster_recovery.databases.adapters import as_database
 from pytest_k8sha.disaster_recovery.databases.engine import Status
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase, TableConnection
-from pytest_k8sha.faults.probes.writes import Outcome, Record
+from pytest_k8sha.faults.probes.data_loss.writes import Outcome, Record
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.databases.operators import Connection, Database

@@ -9,14 +9,14 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters import undo
+from pytest_k8sha.clusters.cleanup import undo
+from pytest_k8sha.clusters.cleanup.recover import sweep
+from pytest_k8sha.clusters.cleanup.undo_names import HOME, PATCH
 from pytest_k8sha.clusters.fleet import Fleet
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.provisioner import ClusterProvisioner
-from pytest_k8sha.clusters.recover import sweep
 from pytest_k8sha.clusters.spec import FleetSpec
-from pytest_k8sha.clusters.undo_names import HOME, PATCH
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError
 from pytest_k8sha.core.lazy import cached_property
@@ -117,7 +117,7 @@ class Environment:
             for image in dict.fromkeys([*order.build, *order.images]):
                 cluster.load_image(image, order.build.get(image))
             if order.apply:
-                from pytest_k8sha.rules.tenancy.network.probe_pods import image_of
+                from pytest_k8sha.rules.tenancy.network.probing.probe_pods import image_of
 
                 cluster.apply(manifests.load(order.apply, {"image": image_of(cluster)}))
 

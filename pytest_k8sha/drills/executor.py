@@ -12,11 +12,12 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.drills import actions, faults, questions, standby, workflows
-from pytest_k8sha.drills.backups import Backups
+from pytest_k8sha.drills import standby
 from pytest_k8sha.drills.context import Context, StepOutcome
 from pytest_k8sha.drills.spec import Location, Step, step_id, walk
-from pytest_k8sha.drills.verify import verify
+from pytest_k8sha.drills.step_kinds import actions, faults, questions, workflows
+from pytest_k8sha.drills.step_kinds.backups import Backups
+from pytest_k8sha.drills.step_kinds.verify import verify
 from pytest_k8sha.faults.chaos.experiment import Aborted
 from pytest_k8sha.rules.judge import Judge
 

@@ -22,7 +22,7 @@ from pytest_k8sha.disaster_recovery.failover import plan as failover_plan
 from pytest_k8sha.drills import digests
 from pytest_k8sha.drills.digests import CREDENTIALS
 from pytest_k8sha.drills.spec import Step, walk
-from pytest_k8sha.rules.lint import unrendered
+from pytest_k8sha.rules.lint.sources import unrendered
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.spec import ClusterOrder

@@ -5,13 +5,13 @@ from __future__ import annotations
 import threading
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters import recover as runs
+from pytest_k8sha.clusters.cleanup import recover as runs
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.run import RunFolder
 from pytest_k8sha.clusters.spec import ClusterOrder
 from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError, UsageError
 from pytest_k8sha.core.model import Run, Verdict, nonce
-from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.disaster_recovery.continuity import drill_record
 from pytest_k8sha.drills import conclusion, files
 from pytest_k8sha.drills.checkpoint import Checkpoint

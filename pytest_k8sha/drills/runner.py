@@ -13,15 +13,15 @@ from pytest_k8sha.clusters.run import RunFolder
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.runtime.signals import Interruption
 from pytest_k8sha.core.settings import Settings
-from pytest_k8sha.core.signals import Interruption
 from pytest_k8sha.disaster_recovery.continuity import drill_record
 from pytest_k8sha.drills import clients, conclusion, inputs, recovery
 from pytest_k8sha.drills.checkpoint import Checkpoint
 from pytest_k8sha.drills.context import Context
 from pytest_k8sha.drills.environment import Environment
 from pytest_k8sha.drills.executor import Executor
-from pytest_k8sha.drills.outage_watcher import OutageWatcher
+from pytest_k8sha.drills.outage_causes.outage_watcher import OutageWatcher
 from pytest_k8sha.drills.recorder import Recorder
 from pytest_k8sha.faults.chaos.experiment import SETTLE, Aborted
 

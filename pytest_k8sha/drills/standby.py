@@ -6,8 +6,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core import http_request
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.network import http_request
 from pytest_k8sha.drills.context import Context, StepOutcome
 from pytest_k8sha.drills.spec import Standby
 

@@ -14,8 +14,8 @@ from pytest_k8sha.clusters.verbs import conditions, sources
 from pytest_k8sha.core.errors import FileProblem, FileProblems, K8shaError, UsageError
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.drills import workflow_engines
 from pytest_k8sha.drills.spec import Condition, Location, Restore, SiteLoss, Step, Workflow, step_id
+from pytest_k8sha.drills.step_kinds import workflow_engines
 from pytest_k8sha.faults.chaos.spec import ExperimentSpec, Metadata, Spec
 from pytest_k8sha.rules.catalogue import ID_PATTERN, SUITES, Catalogue
 

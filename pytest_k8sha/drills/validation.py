@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from pytest_k8sha.clusters.kube import kubeconfig, manifests
-from pytest_k8sha.core import http_request
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.network import http_request
 from pytest_k8sha.core.notifications.receivers import resolve
 from pytest_k8sha.disaster_recovery.backup import plan as restore_plan
 from pytest_k8sha.disaster_recovery.continuity import bia
@@ -16,7 +16,7 @@ from pytest_k8sha.drills.spec import KINDS, Condition, Standby, Step, walk
 from pytest_k8sha.drills.step_validation import StepValidation, exactly_one
 from pytest_k8sha.faults.chaos.abort import Abort
 from pytest_k8sha.faults.chaos.spec import text_of
-from pytest_k8sha.faults.probes import ledger_stores
+from pytest_k8sha.faults.probes.data_loss import ledger_stores
 from pytest_k8sha.faults.probes.objective import Clause, Objective
 from pytest_k8sha.faults.probes.pod_target import check_askable
 from pytest_k8sha.faults.probes.target import Target

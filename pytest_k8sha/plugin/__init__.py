@@ -28,7 +28,7 @@ ROOT_FIXTURE = "_k8sha"
 """Every fixture of this plugin depends on it, so a test uses the plugin if this is in its fixture closure. A project's
 own fixture with the same name as one of ours, such as ``cluster``, does not depend on it."""
 
-_BLOCKS = "pytest_k8sha.core.blocks"
+_BLOCKS = "pytest_k8sha.core.assertions.blocks"
 """Until this module is imported, no test has created one of our context managers."""
 
 
@@ -52,12 +52,12 @@ def pytest_configure(config: pytest.Config) -> None:
     # With --help, pytest has no arguments.
     arguments = getattr(config, "args", ())
     if config.option.pyargs and any(name.startswith("pytest_k8sha.") for name in arguments):
-        from pytest_k8sha.plugin.bundled_suites import resolve_pyargs
+        from pytest_k8sha.plugin.collection.bundled_suites import resolve_pyargs
 
         resolve_pyargs(config)
 
     if config.getoption("htmlpath", default=None):
-        from pytest_k8sha.plugin.html_page import NAME, PageReference
+        from pytest_k8sha.plugin.output.html_page import NAME, PageReference
 
         config.pluginmanager.register(PageReference(), NAME)
     if named(config):
@@ -77,7 +77,7 @@ def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> pytest.Col
     if not any(map(parent.session.isinitpath, paths)):
         return None
 
-    from pytest_k8sha.plugin.drill_items import DrillFile
+    from pytest_k8sha.plugin.collection.drill_items import DrillFile
 
     return DrillFile.from_parent(parent, path=file_path)
 
@@ -85,7 +85,7 @@ def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> pytest.Col
 @pytest.hookimpl(tryfirst=True)
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     if ROOT_FIXTURE in metafunc.fixturenames or hasattr(metafunc.function, "__k8sha_check__"):
-        from pytest_k8sha.plugin.parametrise import generate
+        from pytest_k8sha.plugin.collection.parametrise import generate
 
         generate(metafunc)
 
@@ -96,7 +96,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     passes to pytest, to a test without parameters."""
     for item in items:
         if any(marker.name.startswith("k8sha_") for marker in item.iter_markers()):
-            from pytest_k8sha.plugin.marker_checks import check_markers
+            from pytest_k8sha.plugin.collection.marker_checks import check_markers
 
             check_markers(item, uses_plugin=ROOT_FIXTURE in getattr(item, "fixturenames", ()))
 
@@ -139,7 +139,7 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
         has_failed = False
     finally:
         if _BLOCKS in sys.modules:
-            from pytest_k8sha.plugin.forgotten_steps import conclude
+            from pytest_k8sha.plugin.fixture_support.forgotten_steps import conclude
 
             conclude(item, has_failed=has_failed)
 
@@ -156,7 +156,7 @@ def pytest_runtest_teardown() -> Generator[None, None, None]:
 @pytest.hookimpl(optionalhook=True)
 def pytest_configure_node(node: Any) -> None:
     """Called by xdist in its controller, for each worker."""
-    from pytest_k8sha.plugin.xdist import send_rendezvous_path
+    from pytest_k8sha.plugin.parallel.xdist import send_rendezvous_path
 
     send_rendezvous_path(node)
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.plugin.xdist_files import MEETING, collected, register
+from pytest_k8sha.plugin.parallel.xdist_files import MEETING, collected, register
 
 if TYPE_CHECKING:
     from pytest_k8sha.plugin.session import Session
@@ -43,7 +43,7 @@ def activate(config: pytest.Config) -> Session:
 
 def _enforce_api_only(config: pytest.Config) -> None:
     """Applies ``--k8sha-api-only``, if it was given, until pytest ends."""
-    from pytest_k8sha.core import api_only
+    from pytest_k8sha.core.network import api_only
 
     if config.option.k8sha_api_only or os.environ.get(api_only.VARIABLE):
         stack = ExitStack()

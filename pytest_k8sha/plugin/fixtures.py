@@ -23,8 +23,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.multicluster.federation import FederationPlan
     from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
     from pytest_k8sha.faults.probes.availability import Probe
-    from pytest_k8sha.plugin.chaos_fixture import Chaos
-    from pytest_k8sha.plugin.fixture_helpers import Applier, Diagnostics
+    from pytest_k8sha.plugin.fixture_support.chaos_fixture import Chaos
+    from pytest_k8sha.plugin.fixture_support.fixture_helpers import Applier, Diagnostics
     from pytest_k8sha.plugin.options import Options
     from pytest_k8sha.plugin.session import Session
     from pytest_k8sha.rules.judge import Judge
@@ -194,8 +194,8 @@ def namespace(_k8sha: Session, cluster: Cluster, request: pytest.FixtureRequest)
         def test_a_new_namespace_has_no_pods(cluster, namespace):
             assert not cluster.resource("v1", "Pod").list(namespace)
     """
-    from pytest_k8sha.plugin.fixture_helpers import fresh_namespace
-    from pytest_k8sha.plugin.test_namespaces import KEY
+    from pytest_k8sha.plugin.fixture_support.fixture_helpers import fresh_namespace
+    from pytest_k8sha.plugin.fixture_support.test_namespaces import KEY
 
     name = request.config.stash[KEY].name_for(request.node)
     yield from fresh_namespace(_k8sha, cluster, request.node, name)
@@ -310,7 +310,7 @@ def scratch(_k8sha: Session, cluster: Cluster) -> Iterator[Cluster]:
         def test_the_scratch_cluster_is_another_one(cluster, scratch):
             assert scratch.capabilities.uid != cluster.capabilities.uid
     """
-    from pytest_k8sha.plugin.fixture_helpers import further_cluster
+    from pytest_k8sha.plugin.fixture_support.fixture_helpers import further_cluster
 
     yield from further_cluster(_k8sha, cluster.name)
 
@@ -345,7 +345,7 @@ def invariant(_k8sha: Session, request: pytest.FixtureRequest) -> Callable[..., 
             def the_namespace_is_empty():
                 assert not cluster.resource("v1", "Pod").list(namespace)
     """
-    from pytest_k8sha.plugin.invariants import invariants_of
+    from pytest_k8sha.plugin.searches.invariants import invariants_of
 
     return invariants_of(request.node).add
 
@@ -362,7 +362,7 @@ def apply(_k8sha: Session, cluster: Cluster, request: pytest.FixtureRequest) -> 
             apply({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "shop"}, "data": {"colour": "red"}})
             assert cluster.get("configmap/shop")["data"] == {"colour": "red"}
     """
-    from pytest_k8sha.plugin.fixture_helpers import Applier
+    from pytest_k8sha.plugin.fixture_support.fixture_helpers import Applier
 
     with Applier(_k8sha, cluster, request) as applier:
         yield applier
@@ -382,7 +382,7 @@ def helm(_k8sha: Session, cluster: Cluster) -> Helm:
             release.rollback()
     """
     from pytest_k8sha.clusters.kube.changes import DEPLOYMENT_TOOLS
-    from pytest_k8sha.plugin.release_context import ReleaseContext
+    from pytest_k8sha.plugin.fixture_support.release_context import ReleaseContext
 
     clients = {system.name: client for system, client in DEPLOYMENT_TOOLS.part("client").items()}
     client: Helm = clients["Helm"](ReleaseContext(_k8sha, cluster))
@@ -399,7 +399,7 @@ def diagnostics(_k8sha: Session, cluster: Cluster, request: pytest.FixtureReques
             for section, lines in diagnostics("kube-system").items():
                 print(section, lines)
     """
-    from pytest_k8sha.plugin.fixture_helpers import Diagnostics
+    from pytest_k8sha.plugin.fixture_support.fixture_helpers import Diagnostics
 
     return Diagnostics(cluster, request.node)
 
@@ -419,7 +419,7 @@ def availability(_k8sha: Session, request: pytest.FixtureRequest) -> Callable[..
             with availability(pytest_k8sha.apiread(cluster), rate=10, objective="downtime <= 5s"):
                 time.sleep(3)  # the change that must cause no outage
     """
-    from pytest_k8sha.plugin.fixture_helpers import prober
+    from pytest_k8sha.plugin.fixture_support.fixture_helpers import prober
 
     return prober(_k8sha, request)
 
@@ -436,7 +436,7 @@ def chaos(_k8sha: Session, cluster: Cluster, judge: Judge, request: pytest.Fixtu
             with availability(pytest_k8sha.apiread(cluster), rate=10, objective="downtime <= 30s"):
                 chaos.run("restart-scheduler.yaml")
     """
-    from pytest_k8sha.plugin.chaos_fixture import chaos_of
+    from pytest_k8sha.plugin.fixture_support.chaos_fixture import chaos_of
 
     return chaos_of(
         request.node, cluster, judge, _k8sha.faults, compare=_k8sha.options.chaos_control
@@ -455,7 +455,7 @@ def eventually() -> Callable[..., Any]:
     """
     from functools import partial
 
-    from pytest_k8sha.core.truth import is_true
+    from pytest_k8sha.core.assertions.truth import is_true
     from pytest_k8sha.core.wait import eventually as wait
 
     return partial(wait, accept=is_true)

@@ -15,8 +15,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.multicluster.engines import Make
     from pytest_k8sha.faults.chaos.engines.registry import Engines
     from pytest_k8sha.rules.tenancy.tenant import TenancyModel
-    from pytest_k8sha.suites.availability.ingress_controllers import Finder
-    from pytest_k8sha.suites.availability.storage import Storage
+    from pytest_k8sha.suites.availability.networking.ingress_controllers import Finder
+    from pytest_k8sha.suites.availability.stateful.storage import Storage
 
 
 @pytest.hookspec
@@ -49,13 +49,14 @@ def pytest_k8sha_stateful_plugs(config: pytest.Config) -> Sequence[DatabaseOpera
 
 @pytest.hookspec
 def pytest_k8sha_storage_systems(config: pytest.Config) -> Sequence[Storage]:  # type: ignore[empty-body]
-    """Return additional storage systems with their rules, each a `pytest_k8sha.suites.availability.storage.Storage`."""
+    """Return additional storage systems with their rules, each a
+    `pytest_k8sha.suites.availability.stateful.storage.Storage`."""
 
 
 @pytest.hookspec
 def pytest_k8sha_ingress_finders(config: pytest.Config) -> Sequence[Finder]:  # type: ignore[empty-body]
     """Return additional functions that find the Service of an ingress controller. They run before the built-in ones.
-    See `pytest_k8sha.suites.availability.ingress_controllers.Finder`."""
+    See `pytest_k8sha.suites.availability.networking.ingress_controllers.Finder`."""
 
 
 @pytest.hookspec

@@ -16,8 +16,8 @@ if TYPE_CHECKING:
     import pytest
 
     from pytest_k8sha.core.model import Impact
-    from pytest_k8sha.rules.tenancy.prices import Prices
-    from pytest_k8sha.rules.tenancy.usage import Thresholds
+    from pytest_k8sha.rules.tenancy.resource_usage.prices import Prices
+    from pytest_k8sha.rules.tenancy.resource_usage.usage import Thresholds
     from pytest_k8sha.whatif.selection import WhatIf
 
 MARKERS = (
@@ -63,7 +63,7 @@ SELECTION_MARKERS = {
         ("critical", "high", "medium", "low"), "with -m, selects the k8sha checks of this severity"
     ),
 }
-"""The markers that `pytest_k8sha.plugin.selection` adds, with their descriptions."""
+"""The markers that `pytest_k8sha.plugin.collection.selection` adds, with their descriptions."""
 
 
 def add_options(parser: pytest.Parser) -> None:
@@ -334,7 +334,7 @@ class Options:
         """The thresholds of `--k8sha-quota`."""
         from fractions import Fraction
 
-        from pytest_k8sha.rules.tenancy.usage import Thresholds
+        from pytest_k8sha.rules.tenancy.resource_usage.usage import Thresholds
 
         # Through str(), 80.1 becomes exactly 801/10 instead of the nearest binary fraction.
         return Thresholds(*(Fraction(str(percent)) / 100 for percent in self.quota))
@@ -344,14 +344,16 @@ class Options:
         """The parsed price file. Raises `FileProblems`."""
         if not self.price_file:
             return None
-        from pytest_k8sha.rules.tenancy import prices
+        from pytest_k8sha.rules.tenancy.resource_usage import prices
 
         return prices.read(self.price_file)
 
     @classmethod
     def of(cls, config: pytest.Config) -> Options:
         """Reads the options; the command line overrides the ini file. Raises `pytest_k8sha.core.errors.UsageError`."""
-        from pytest_k8sha.suites.availability.control_plane_thresholds import read as read_goals
+        from pytest_k8sha.suites.availability.control_plane.control_plane_thresholds import (
+            read as read_goals,
+        )
         from pytest_k8sha.whatif.selection import registries
 
         option = config.option
@@ -396,8 +398,8 @@ def _value(config: pytest.Config, name: str) -> str:
 
 def _impact(config: pytest.Config) -> Impact | None:
     """Returns the upper limit of the run's impact, if it has one."""
-    from pytest_k8sha.core import api_only
     from pytest_k8sha.core.model import Impact
+    from pytest_k8sha.core.network import api_only
 
     value = _value(config, "k8sha_impact")
     limits = [Impact.parse(value)] if value else []

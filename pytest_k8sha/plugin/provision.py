@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING, Any
 
 from filelock import FileLock
 
+from pytest_k8sha.clusters.cleanup.recover import settle, sweep
 from pytest_k8sha.clusters.fleet import Fleet
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.base import STATE_FILE, ClusterState
 from pytest_k8sha.clusters.provisioner import LOCK_DEADLINE, ClusterProvisioner
-from pytest_k8sha.clusters.recover import settle, sweep
 from pytest_k8sha.clusters.spec import FleetSpec, TenantOrder
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import (
@@ -29,8 +29,10 @@ from pytest_k8sha.core.errors import (
 from pytest_k8sha.core.model import Impact, nonce
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import at_once
-from pytest_k8sha.plugin import logs, teams, twin_checks
+from pytest_k8sha.plugin.collection import twin_checks
+from pytest_k8sha.plugin.output import logs
 from pytest_k8sha.plugin.readiness import Readiness
+from pytest_k8sha.plugin.recording import teams
 from pytest_k8sha.plugin.session import PROBE_IMAGE, Session
 from pytest_k8sha.suites.undo_handlers import WAYS
 
@@ -246,7 +248,7 @@ def _set_up_cluster(session: Session, opened: Fleet, name: str) -> Readiness:
             ready.tenants.append(tenant.model_dump(mode="json"))
 
         if ready.tenants:
-            from pytest_k8sha.rules.tenancy import unmapped
+            from pytest_k8sha.rules.tenancy.discovery import unmapped
 
             ready.notes = unmapped.notes(cluster, order.tenants)
             for note in ready.notes:
@@ -258,7 +260,7 @@ def _set_up_cluster(session: Session, opened: Fleet, name: str) -> Readiness:
                 ready.facts[twin_checks.IS_TWIN] = True
 
         if session.options.whatif:
-            from pytest_k8sha.plugin import dependencies
+            from pytest_k8sha.plugin.recording import dependencies
 
             ready.notes += dependencies.record_declared(session, cluster, ready.facts)
     except K8shaError as error:
@@ -289,7 +291,7 @@ def _install_chaos_mesh(session: Session, cluster: Cluster) -> None:
 def _apply(cluster: Cluster, paths: Iterable[Path]) -> None:
     """Applies the fleet file's manifests. If they use the probe image, it is made available on every node."""
     from pytest_k8sha.rules.tenancy.escape_pods import ensure_image
-    from pytest_k8sha.rules.tenancy.network.probe_pods import image_of
+    from pytest_k8sha.rules.tenancy.network.probing.probe_pods import image_of
 
     image = image_of(cluster)
     objects = manifests.load(paths, {PROBE_IMAGE: image})
@@ -355,7 +357,7 @@ def _discover_tenants(session: Session, cluster: Cluster) -> dict[str, Any]:
     """Finds the tenants that already exist on a cluster. Returns them, or the problem, as data for the other
     processes.
     """
-    from pytest_k8sha.rules.tenancy import unmapped
+    from pytest_k8sha.rules.tenancy.discovery import unmapped
 
     try:
         platform = session.readiness(cluster.name).teams.get("platform")

@@ -9,24 +9,24 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.core import signals
 from pytest_k8sha.core.errors import K8shaError
-from pytest_k8sha.core.pytest_command import TERMINAL_PLUGIN
-from pytest_k8sha.plugin import test_namespaces
-from pytest_k8sha.plugin.chaos_marker import ChaosMarker
-from pytest_k8sha.plugin.fault_search import FaultSearch
-from pytest_k8sha.plugin.invariants import InvariantCheck
-from pytest_k8sha.plugin.questions import Questions
-from pytest_k8sha.plugin.selection import Selection
-from pytest_k8sha.plugin.tenant_cleanup import TenantCleanup
-from pytest_k8sha.plugin.terminal import Terminal
-from pytest_k8sha.plugin.twin_checks import TwinChecks
+from pytest_k8sha.core.runtime import signals
+from pytest_k8sha.core.runtime.pytest_command import TERMINAL_PLUGIN
+from pytest_k8sha.plugin.collection.selection import Selection
+from pytest_k8sha.plugin.collection.twin_checks import TwinChecks
+from pytest_k8sha.plugin.fixture_support import test_namespaces
+from pytest_k8sha.plugin.fixture_support.chaos_marker import ChaosMarker
+from pytest_k8sha.plugin.fixture_support.questions import Questions
+from pytest_k8sha.plugin.fixture_support.tenant_cleanup import TenantCleanup
+from pytest_k8sha.plugin.output.terminal import Terminal
+from pytest_k8sha.plugin.output.waits import Waits
+from pytest_k8sha.plugin.searches.fault_search import FaultSearch
+from pytest_k8sha.plugin.searches.invariants import InvariantCheck
 from pytest_k8sha.plugin.verdicts import Verdicts
-from pytest_k8sha.plugin.waits import Waits
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.plugin.results import Results
+    from pytest_k8sha.plugin.recording.results import Results
     from pytest_k8sha.plugin.session import Session
 
 
@@ -42,19 +42,19 @@ def register(session: Session) -> None:
     manager.register(ChaosMarker(session), "k8sha-chaos-marker")
     _connect_clusters_to_tests(session)
     if session.options.whatif or session.config.option.k8sha_rehearse_patches:
-        from pytest_k8sha.plugin.copy_lifecycle import CopyLifecycle
+        from pytest_k8sha.plugin.rehearsals.copy_lifecycle import CopyLifecycle
 
         manager.register(CopyLifecycle(session), "k8sha-copies")
 
     if session.role == "worker":
-        from pytest_k8sha.plugin.cluster_locks import ClusterLocks
-        from pytest_k8sha.plugin.xdist import Worker
+        from pytest_k8sha.plugin.parallel.cluster_locks import ClusterLocks
+        from pytest_k8sha.plugin.parallel.xdist import Worker
 
         manager.register(Worker(session), "k8sha-worker")
         manager.register(ClusterLocks(session), "k8sha-turns")
         return
 
-    from pytest_k8sha.plugin.results import Results
+    from pytest_k8sha.plugin.recording.results import Results
 
     results = Results(session)
     manager.register(results, "k8sha-results")
@@ -62,13 +62,13 @@ def register(session: Session) -> None:
     manager.register(Waits(session), "k8sha-waits")
     manager.register(End(session, results), "k8sha-end")
     if manager.hasplugin("xdist"):
-        from pytest_k8sha.plugin.xdist import Controller, use_worksteal
+        from pytest_k8sha.plugin.parallel.xdist import Controller, use_worksteal
 
         use_worksteal(session)
         manager.register(Controller(session), "k8sha-controller")
 
     if session.config.getoption("htmlpath", default=None):
-        from pytest_k8sha.plugin import html
+        from pytest_k8sha.plugin.output import html
 
         html.register(results)
 

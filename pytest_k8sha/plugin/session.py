@@ -17,7 +17,7 @@ from pytest_k8sha.core.errors import FileProblem, FileProblems, Inconclusive, K8
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.settings import Settings
-from pytest_k8sha.plugin.bundled_suites import example_fleet_file, runs_only_suites
+from pytest_k8sha.plugin.collection.bundled_suites import example_fleet_file, runs_only_suites
 from pytest_k8sha.plugin.options import Options, names_clusters
 
 if TYPE_CHECKING:
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.multicluster.engines import Make
     from pytest_k8sha.disaster_recovery.multicluster.federation import Plan as FederationPlan
     from pytest_k8sha.faults.chaos.engines.registry import Engines
-    from pytest_k8sha.plugin.progress import Progress
+    from pytest_k8sha.plugin.output.progress import Progress
     from pytest_k8sha.plugin.readiness import Readiness
     from pytest_k8sha.rules.tenancy.guests.model import Guest
     from pytest_k8sha.rules.tenancy.models.registry import Models
@@ -269,7 +269,7 @@ class Session:
 
     @cached_property
     def progress(self) -> Progress:
-        from pytest_k8sha.plugin.progress import Progress
+        from pytest_k8sha.plugin.output.progress import Progress
 
         return Progress(self.config)
 
@@ -277,7 +277,7 @@ class Session:
     def folder(self) -> RunFolder:
         """The run's folder. A worker joins its controller's folder, in which the fleet already exists."""
         if self.role == "worker":
-            from pytest_k8sha.plugin.xdist_files import run_folder
+            from pytest_k8sha.plugin.parallel.xdist_files import run_folder
 
             folder = RunFolder.join(run_folder(self.config), self.config.workerinput["workerid"])  # type: ignore[attr-defined]
         elif self.joined:
@@ -299,7 +299,8 @@ class Session:
 
     @cached_property
     def copies(self) -> Copies:
-        """The copies on which losses and patches are rehearsed. `pytest_k8sha.plugin.copy_lifecycle` closes them."""
+        """The copies on which losses and patches are rehearsed. `pytest_k8sha.plugin.rehearsals.copy_lifecycle` closes
+        them."""
         from pytest_k8sha.whatif.copies import Copies
 
         # Under xdist, only the controller has the record, and so it rehearses the patches.

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha.core import api_only, clock
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import (
     ConnectionDisabled,
     ImpactRefused,
@@ -27,27 +27,23 @@ from pytest_k8sha.core.errors import (
     WaitTimeout,
 )
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.network import api_only
 from pytest_k8sha.core.reason_code import ReasonCode
 from pytest_k8sha.core.safety.json_values import plain
-from pytest_k8sha.plugin import (
-    purposes,
-    pytest_reports,
-    stored_findings,
-    teams,
-    twin_checks,
-    unread_resources,
-)
-from pytest_k8sha.plugin.failure_text import Body
+from pytest_k8sha.plugin.collection import twin_checks
+from pytest_k8sha.plugin.collection.requirements import require_of_cluster, unfit_for
 from pytest_k8sha.plugin.item_state import Case, case_of, renew
-from pytest_k8sha.plugin.masking import mask_report, mask_result
-from pytest_k8sha.plugin.requirements import require_of_cluster, unfit_for
+from pytest_k8sha.plugin.output import pytest_reports
+from pytest_k8sha.plugin.output.failure_text import Body
+from pytest_k8sha.plugin.output.masking import mask_report, mask_result
+from pytest_k8sha.plugin.recording import purposes, stored_findings, teams, unread_resources
 from pytest_k8sha.plugin.unusable_clusters import ATTRIBUTE, Unusable, require_usable
 from pytest_k8sha.rules.check_index import function_of
 from pytest_k8sha.rules.system_checks import INDEX_FILE, SYSTEM_ABSENT, api_groups, lacks_system
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.retries import Retries
+    from pytest_k8sha.clusters.kube.transport.retries import Retries
     from pytest_k8sha.plugin.session import Session
 
 CATEGORIES = {

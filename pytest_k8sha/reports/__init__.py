@@ -41,7 +41,7 @@ def make(
 
     Raises `UsageError` when a record cannot be read, `EnvironmentFailure` when the report cannot be written.
     """
-    from pytest_k8sha.reports.compare import compare
+    from pytest_k8sha.reports.comparison.compare import compare
     from pytest_k8sha.reports.html import render, write
     from pytest_k8sha.reports.model import ReportModel
 
@@ -56,7 +56,7 @@ def make(
 def as_json(
     model: ReportModel, earlier: ReportModel | None = None, exceptions: Exceptions | None = None
 ) -> dict[str, Any]:
-    """Returns the model as JSON data. See `pytest_k8sha.reports.json_export`."""
-    from pytest_k8sha.reports.json_export import as_json as data
+    """Returns the model as JSON data. See `pytest_k8sha.reports.formats.json_export`."""
+    from pytest_k8sha.reports.formats.json_export import as_json as data
 
     return data(model, earlier, exceptions)

@@ -31,7 +31,8 @@ from pytest_k8sha.disaster_recovery.continuity.history import (
     result_label,
 )
 from pytest_k8sha.disaster_recovery.continuity.incidents import SPANS, Incident
-from pytest_k8sha.reports import labels, pdf
+from pytest_k8sha.reports import labels
+from pytest_k8sha.reports.formats import pdf
 
 if TYPE_CHECKING:
     from datetime import date

@@ -15,7 +15,8 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.hash_chain import raw_lines
 from pytest_k8sha.disaster_recovery.continuity import drill_record
-from pytest_k8sha.reports import controls, copies, drill_changes, html, labels
+from pytest_k8sha.reports import controls, copies, html, labels
+from pytest_k8sha.reports.comparison import drill_changes
 from pytest_k8sha.reports.merge import merge, recorded_result
 from pytest_k8sha.reports.model import WORST_FIRST, severity_rank
 

@@ -19,11 +19,12 @@ from pytest_k8sha.core.finding import Location
 from pytest_k8sha.core.fix import Fix  # noqa: TC001 - pydantic reads the annotation
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef, Verdict
-from pytest_k8sha.reports import connections, copies, legacy_findings, narrowing, searches
+from pytest_k8sha.reports import connections, copies, legacy_findings, searches
+from pytest_k8sha.reports.comparison import narrowing
+from pytest_k8sha.reports.comparison.unread import Unread
 from pytest_k8sha.reports.merge import recorded_result
 from pytest_k8sha.reports.model import Finding, ReportModel, Result
-from pytest_k8sha.reports.owners import namespace_of
-from pytest_k8sha.reports.unread import Unread
+from pytest_k8sha.reports.ownership.owners import namespace_of
 from pytest_k8sha.rules.judge import CONTROL
 
 VARIES = "…"

@@ -22,14 +22,12 @@ from pytest_k8sha.core import clock, commands, files
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.settings import Settings
-from pytest_k8sha.reports import copies, labels, prerequisites, searches, skipped, user_tests
-from pytest_k8sha.reports.availability import section
+from pytest_k8sha.reports import copies, labels, searches
 from pytest_k8sha.reports.dependencies import drawing
 from pytest_k8sha.reports.dependencies import text as map_text
 from pytest_k8sha.reports.dependencies.unobserved import unobserved
 from pytest_k8sha.reports.fields import moment
 from pytest_k8sha.reports.findings import foreign_clusters, of_result
-from pytest_k8sha.reports.fleet import fleet
 from pytest_k8sha.reports.model import (
     SEVERITIES,
     WORST_FIRST,
@@ -41,21 +39,25 @@ from pytest_k8sha.reports.model import (
     severity_rank,
     together,
 )
-from pytest_k8sha.reports.problem_chart import chart
-from pytest_k8sha.reports.problem_headline import problem_headline
+from pytest_k8sha.reports.not_checked import prerequisites, skipped
 from pytest_k8sha.reports.problems import Problem, problems, todo_list
+from pytest_k8sha.reports.problems.problem_headline import problem_headline
+from pytest_k8sha.reports.sections import user_tests
+from pytest_k8sha.reports.sections.availability import section
+from pytest_k8sha.reports.sections.fleet import fleet
+from pytest_k8sha.reports.sections.problem_chart import chart
+from pytest_k8sha.reports.sections.tables import Drawn, Shown, drawn
+from pytest_k8sha.reports.sections.timeline import called, interval, measured
+from pytest_k8sha.reports.sections.todo_view import TEXT_LIMIT, todo_view
+from pytest_k8sha.reports.sections.todo_view import cut as cut
+from pytest_k8sha.reports.sections.usage import usages
 from pytest_k8sha.reports.summary import by_reason
-from pytest_k8sha.reports.tables import Drawn, Shown, drawn
-from pytest_k8sha.reports.timeline import called, interval, measured
-from pytest_k8sha.reports.todo_view import TEXT_LIMIT, todo_view
-from pytest_k8sha.reports.todo_view import cut as cut
-from pytest_k8sha.reports.usage import usages
 from pytest_k8sha.reports.whatif import answer, heat_map
 
 if TYPE_CHECKING:
     from jinja2 import Environment
 
-    from pytest_k8sha.reports.compare import Comparison
+    from pytest_k8sha.reports.comparison.compare import Comparison
     from pytest_k8sha.reports.exceptions import Exceptions
 
 TEMPLATES = Path(__file__).parent / "templates"

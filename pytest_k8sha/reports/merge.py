@@ -16,11 +16,11 @@ from pathlib import Path
 from typing import Annotated, Any
 
 from pytest_k8sha.clusters.dependencies.graph import DependencyMap
-from pytest_k8sha.core import garbage_collection
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.runtime import garbage_collection
 from pytest_k8sha.core.safety.hash_chain import KINDS, Line, Reader, RecordFile
-from pytest_k8sha.reports import copies, owners, searches
+from pytest_k8sha.reports import copies, searches
 from pytest_k8sha.reports.failed_drills import FailedDrills
 from pytest_k8sha.reports.fields import Else, Words, moment, read, reader
 from pytest_k8sha.reports.model import (
@@ -33,6 +33,7 @@ from pytest_k8sha.reports.model import (
     RunView,
     Teardown,
 )
+from pytest_k8sha.reports.ownership import owners
 from pytest_k8sha.rules.system_checks import omitted
 
 _PATCHES = reader(Annotated[dict[str, Annotated[RehearsedPatch, Else()]], Else({})])
@@ -223,7 +224,7 @@ class _Merger:
 
         selections = list(dict.fromkeys(result.selection for result in results))
         if len(selections) == 1 and selections[0]:
-            from pytest_k8sha.reports.teams import narrow
+            from pytest_k8sha.reports.ownership.teams import narrow
 
             # A run filters only its results. The facts and notes of its record can still name other teams.
             return narrow(model, selections[0])

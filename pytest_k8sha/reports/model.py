@@ -23,16 +23,16 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef, Purpose, Severity, Verdict
 from pytest_k8sha.core.reason_code import ReasonCode  # noqa: TC001
 from pytest_k8sha.reports.fields import Counts, Else, RecordedVerdict, Size, Texts, Words, read
+from pytest_k8sha.reports.ownership.selection import Selection as Selection
 from pytest_k8sha.reports.run_view import Digest as Digest  # noqa: TC001
 from pytest_k8sha.reports.run_view import RunView as RunView  # noqa: TC001
 from pytest_k8sha.reports.run_view import Teardown as Teardown  # noqa: TC001
-from pytest_k8sha.reports.selection import Selection as Selection
 from pytest_k8sha.reports.totals import Totals as Totals
 from pytest_k8sha.rules.catalogue import Cause  # noqa: TC001 - `fields.read` evaluates the annotation
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.graph import DependencyMap
-    from pytest_k8sha.reports.owners import Owners
+    from pytest_k8sha.reports.ownership.owners import Owners
 
 SEVERITIES = ("critical", "high", "medium", "low", "")
 """Worst first. Tests that are not checks have no severity, and come last."""
@@ -185,7 +185,7 @@ class Result:
         default_factory=dict
     )
     timelines: Annotated[tuple[_Mapping, ...], Else(())] = ()
-    """The probe summaries from the record (see `pytest_k8sha.reports.timeline`)."""
+    """The probe summaries from the record (see `pytest_k8sha.reports.sections.timeline`)."""
     history: tuple[Earlier, ...] = ()
     unfinished: Annotated[str | None, Else(None)] = None
     """Why a check ended before it had evaluated every subject. Empty if it finished, and None if the record does not

@@ -8,7 +8,7 @@ from typing import Any
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports import fields, html
 from pytest_k8sha.reports.model import Result
-from pytest_k8sha.reports.user_tests import UserTest, is_user_test
+from pytest_k8sha.reports.sections.user_tests import UserTest, is_user_test
 
 _UNFOLD_PASSED = (
     ".passed .extras-row.hidden:has(.k8sha-test){display:table-row}"

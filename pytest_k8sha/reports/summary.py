@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.hash_chain import damage_warning
-from pytest_k8sha.reports import copies, legacy_findings, missing_rights, skipped
+from pytest_k8sha.reports import copies, legacy_findings
 from pytest_k8sha.reports.labels import (
     first_seen,
     headline,
@@ -19,6 +19,7 @@ from pytest_k8sha.reports.labels import (
     unjudged_critical,
 )
 from pytest_k8sha.reports.model import ClusterView, ReportModel, Result, severity_rank
+from pytest_k8sha.reports.not_checked import missing_rights, skipped
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.exceptions import Exceptions
@@ -151,7 +152,7 @@ def by_reason(results: Iterable[Result]) -> list[tuple[str, list[Result]]]:
 
 def changes(model: ReportModel, earlier: ReportModel, n: int = 5) -> list[str]:
     """Lists the changes since an ``earlier`` report, with up to ``n`` lines of each kind."""
-    from pytest_k8sha.reports.compare import compare
+    from pytest_k8sha.reports.comparison.compare import compare
 
     comparison = compare(model, earlier)
     verdicts = f"{plural(len(comparison.worse), 'verdict')} worse, {len(comparison.better)} better"

@@ -15,9 +15,10 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.text import one_line
-from pytest_k8sha.reports import copies, gaps, summary
-from pytest_k8sha.reports.fix_plan import can_be_printed
+from pytest_k8sha.reports import copies, summary
+from pytest_k8sha.reports.fixes.fix_plan import can_be_printed
 from pytest_k8sha.reports.labels import headline, judged, judged_on, plural
+from pytest_k8sha.reports.not_checked import gaps
 from pytest_k8sha.reports.overview import releases
 from pytest_k8sha.reports.overview.changes import accepted, changes
 from pytest_k8sha.reports.overview.entries import COMMAND_ROWS as COMMAND_ROWS
@@ -29,9 +30,9 @@ from pytest_k8sha.reports.overview.measured_outages import outages as outages
 from pytest_k8sha.reports.overview.measured_outages import outages_part
 from pytest_k8sha.reports.overview.notices import Notices
 from pytest_k8sha.reports.overview.priorities import ENTRY, ESSENTIAL, EXPLANATION, status
-from pytest_k8sha.reports.problem_headline import count_and_place, problem_headline
-from pytest_k8sha.reports.problem_lookup import requested_checks
 from pytest_k8sha.reports.problems import Problem, TodoItem, problems, todo_list
+from pytest_k8sha.reports.problems.problem_headline import count_and_place, problem_headline
+from pytest_k8sha.reports.problems.problem_lookup import requested_checks
 from pytest_k8sha.reports.screen import Part, cut, fit, rows
 from pytest_k8sha.reports.totals import Totals
 from pytest_k8sha.reports.whatif import answer, answer_text

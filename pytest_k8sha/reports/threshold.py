@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Severity, Verdict
 from pytest_k8sha.core.reason_code import ReasonCode
+from pytest_k8sha.reports.comparison.unread import Unread
 from pytest_k8sha.reports.findings import offenders
 from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.model import ReportModel, Result, severity_rank
-from pytest_k8sha.reports.open_results import is_open as is_open
+from pytest_k8sha.reports.not_checked.open_results import is_open as is_open
 from pytest_k8sha.reports.problems import Problem, problems
-from pytest_k8sha.reports.unread import Unread
 from pytest_k8sha.rules.judge import CONTROL
 
 if TYPE_CHECKING:
@@ -178,8 +178,8 @@ def _compare(
     model: ReportModel, earlier: ReportModel
 ) -> tuple[set[str], dict[tuple[str, str, str], Result]]:
     """Returns the ids of the new findings, and the earlier results of the clusters that were not replaced."""
-    from pytest_k8sha.reports.compare import compare
-    from pytest_k8sha.reports.teams import comparable
+    from pytest_k8sha.reports.comparison.compare import compare
+    from pytest_k8sha.reports.ownership.teams import comparable
 
     changes = compare(model, earlier)
     new_ids = {offender.id for offender in changes.findings_new}

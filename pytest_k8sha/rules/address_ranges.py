@@ -16,7 +16,7 @@ from ipaddress import (
 from itertools import combinations, product
 from typing import TYPE_CHECKING, Any, Literal, Protocol
 
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:

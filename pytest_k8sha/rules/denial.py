@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.blocks import required_contextmanager
+from pytest_k8sha.core.assertions.blocks import required_contextmanager
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, RequestError
 
 if TYPE_CHECKING:

@@ -63,7 +63,8 @@ def _problem_with(index: Path) -> str:
 
 def _compare_with_generator(index: Path) -> str:
     """Runs the generator in a process of its own, so that this one does not import every check."""
-    from pytest_k8sha.core import api_only, processes  # most commands never get here
+    from pytest_k8sha.core.network import api_only  # most commands never get here
+    from pytest_k8sha.core.runtime import processes  # most commands never get here
 
     search_path = os.pathsep.join(filter(None, [str(ROOT), os.environ.get("PYTHONPATH")]))
     with api_only.exempt():

@@ -7,12 +7,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Unpack
 
+from pytest_k8sha.core.assertions.truth import is_true
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
 from pytest_k8sha.core.finding import Details, Finding, ref_of
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.core.text import listed
-from pytest_k8sha.core.truth import is_true
 
 LISTED = 2
 """The maximum number of skip reasons, and of subjects for each, that the reason of a verdict lists."""

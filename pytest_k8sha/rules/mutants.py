@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationInfo, field_validator
 
-from pytest_k8sha.clusters.kube.patches import Step, apply_step, merge
 from pytest_k8sha.core.errors import FileProblem, FileProblems
+from pytest_k8sha.core.kubernetes.patches import Step, apply_step, merge
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.registry import System, systems
 from pytest_k8sha.core.settings import bundled

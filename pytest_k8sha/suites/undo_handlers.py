@@ -1,4 +1,4 @@
-"""The handlers for faults that API requests alone cannot undo, for `pytest_k8sha.clusters.recover`."""
+"""The handlers for faults that API requests alone cannot undo, for `pytest_k8sha.clusters.cleanup.recover`."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters import undo_names
-from pytest_k8sha.clusters.undo import UNDO_HANDLERS, OutOfClusterUndo
-from pytest_k8sha.clusters.undo_names import (
+from pytest_k8sha.clusters.cleanup import undo_names
+from pytest_k8sha.clusters.cleanup.undo import UNDO_HANDLERS, OutOfClusterUndo
+from pytest_k8sha.clusters.cleanup.undo_names import (
     ACTION,
     BOOK,
     COMMAND,
@@ -21,8 +21,8 @@ from pytest_k8sha.clusters.undo_names import (
 from pytest_k8sha.core.errors import EnvironmentFailure, RequestError, UsageError
 
 if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cleanup.undo import Way, Ways
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.undo import Way, Ways
 
 # Each handler imports what it needs when it is called: few journals have one.
 
@@ -30,13 +30,13 @@ _TIMEOUT = 60.0
 
 
 def _remove_marker(cluster: Cluster, undo: Mapping[str, Any]) -> None:
-    from pytest_k8sha.suites.availability.data_persistence import remove_marker
+    from pytest_k8sha.suites.availability.stateful.data_persistence import remove_marker
 
     remove_marker(cluster, undo)
 
 
 def _remove_init_container(cluster: Cluster, undo: Mapping[str, Any]) -> None:
-    from pytest_k8sha.suites.availability.rollouts import remove_init_container
+    from pytest_k8sha.suites.availability.disruptions.rollouts import remove_init_container
 
     remove_init_container(cluster, undo)
 
@@ -62,7 +62,7 @@ def _remove_out_of_service_taint(cluster: Cluster, undo: Mapping[str, Any]) -> N
 def _run_command(cluster: Cluster, undo: Mapping[str, Any]) -> None:
     """Runs a command in the pods with these labels, one after the other, until it succeeds in one. Without a pod there
     is nothing left to undo."""
-    from pytest_k8sha.clusters.kube.execute import execute
+    from pytest_k8sha.clusters.kube.streaming.execute import execute
 
     namespace = undo["namespace"]
     problems = []

@@ -10,11 +10,12 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import labels_of, owner_of, value_at
-from pytest_k8sha.clusters.kube.selectors import covers
 from pytest_k8sha.clusters.providers.twin import policies
 from pytest_k8sha.core.errors import ApiError
-from pytest_k8sha.rules.workloads import admission_requests, pod_quotas, pod_references
+from pytest_k8sha.core.kubernetes.objects import labels_of, owner_of, value_at
+from pytest_k8sha.core.kubernetes.selectors import covers
+from pytest_k8sha.rules.workloads.admission import admission_requests, pod_quotas
+from pytest_k8sha.rules.workloads.pod_specs import pod_references
 from pytest_k8sha.rules.workloads.restarts.placement import DEFAULT_SCHEDULERS
 from pytest_k8sha.whatif import stateful_sets
 from pytest_k8sha.whatif.outcomes import Cause

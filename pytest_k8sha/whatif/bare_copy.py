@@ -10,7 +10,6 @@ from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import group_of, is_terminated, name_of, owner_of
 from pytest_k8sha.clusters.providers.local import nodes
 from pytest_k8sha.clusters.providers.local.commands import (
     APISERVER,
@@ -26,6 +25,7 @@ from pytest_k8sha.clusters.providers.twin.policies import BINDINGS, POLICIES
 from pytest_k8sha.clusters.providers.twin.provider import TwinProvider
 from pytest_k8sha.clusters.providers.twin.resources import DEFINITIONS
 from pytest_k8sha.clusters.providers.twin.store import Store
+from pytest_k8sha.core.kubernetes.objects import group_of, is_terminated, name_of, owner_of
 from pytest_k8sha.whatif import stripped_objects, unread_resources
 from pytest_k8sha.whatif.placement import Placement
 from pytest_k8sha.whatif.pod_watch import TIMEOUT

@@ -12,11 +12,10 @@ from collections.abc import Iterable, Iterator
 from functools import cache, cached_property
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube import quantity
-from pytest_k8sha.clusters.kube.objects import labels_of, name_of, value_at
-from pytest_k8sha.rules.workloads import pod_resources
+from pytest_k8sha.core.kubernetes import pod_resources, quantity
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
+from pytest_k8sha.rules.workloads.cluster_nodes.new_nodes import NewNodes
 from pytest_k8sha.rules.workloads.model import HOST, ZONE
-from pytest_k8sha.rules.workloads.new_nodes import NewNodes
 from pytest_k8sha.whatif import unschedulable
 from pytest_k8sha.whatif.outcomes import CAPACITY, Cause, ScenarioOutcome, Shortage
 from pytest_k8sha.whatif.replicas import Replica, accepts

@@ -10,14 +10,14 @@ from functools import partial
 from itertools import chain, product
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import condition, name_of, owner_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.finding import Subject
+from pytest_k8sha.core.kubernetes.objects import condition, name_of, owner_of
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.workloads import budgets
-from pytest_k8sha.rules.workloads.budget_arithmetic import bound_field
-from pytest_k8sha.rules.workloads.node_autoscalers import NodeAutoscalers
+from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import NodeAutoscalers
+from pytest_k8sha.rules.workloads.disruptions import budgets
+from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import bound_field
 from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.whatif.outcomes import Blocker, Cause, Scenario, ScenarioOutcome
 from pytest_k8sha.whatif.pod_watch import TIMEOUT

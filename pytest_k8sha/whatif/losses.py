@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import is_ready
-from pytest_k8sha.rules.workloads.scheduler import taints
+from pytest_k8sha.core.kubernetes import taints
+from pytest_k8sha.core.kubernetes.objects import is_ready
 from pytest_k8sha.whatif.outcomes import FENCING, Cause, Scenario, ScenarioOutcome, WorkloadEffect
 
 if TYPE_CHECKING:

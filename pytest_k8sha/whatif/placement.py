@@ -6,8 +6,8 @@ import itertools
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.clusters.kube.objects import is_ready, is_terminated, name_of
 from pytest_k8sha.core.errors import ApiError, Inconclusive
+from pytest_k8sha.core.kubernetes.objects import is_ready, is_terminated, name_of
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.whatif import stripped_objects
 from pytest_k8sha.whatif.pod_watch import TIMEOUT, PodWatch

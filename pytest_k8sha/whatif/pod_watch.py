@@ -5,9 +5,9 @@ from __future__ import annotations
 import threading
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.clusters.kube.objects import condition, name_of, value_at
 from pytest_k8sha.clusters.kube.watch import watch
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
+from pytest_k8sha.core.kubernetes.objects import condition, name_of, value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object, Resource

@@ -8,7 +8,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.twin import changeable
-from pytest_k8sha.core.background import BackgroundTask
+from pytest_k8sha.core.runtime.background import BackgroundTask
 from pytest_k8sha.whatif import resettable_copy
 from pytest_k8sha.whatif.bare_copy import UsedCopy, without_absent
 from pytest_k8sha.whatif.sweep import Sweep

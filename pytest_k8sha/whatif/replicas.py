@@ -7,7 +7,10 @@ from dataclasses import dataclass
 from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import (
+from pytest_k8sha.core.finding import Subject
+from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes import taints
+from pytest_k8sha.core.kubernetes.objects import (
     group_of,
     is_being_deleted,
     is_ready,
@@ -17,18 +20,11 @@ from pytest_k8sha.clusters.kube.objects import (
     owner_of,
     value_at,
 )
-from pytest_k8sha.core.finding import Subject
-from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.workloads import (
-    node_bound_pods,
-    node_roles,
-    operators,
-    owners,
-    unmanaged_pods,
-)
+from pytest_k8sha.rules.workloads import operators, owners, unmanaged_pods
+from pytest_k8sha.rules.workloads.cluster_nodes import node_bound_pods, node_roles
 from pytest_k8sha.rules.workloads.model import ZONE, Inventory, Workload
-from pytest_k8sha.rules.workloads.scheduler import node_affinity, taints, volumes
+from pytest_k8sha.rules.workloads.scheduler import node_affinity, volumes
 from pytest_k8sha.rules.workloads.workload import KINDS
 from pytest_k8sha.whatif.control_plane import ControlPlane
 

@@ -6,8 +6,8 @@ import re
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Literal
 
-from pytest_k8sha.clusters.kube.objects import is_ready, labels_of, name_of
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.kubernetes.objects import is_ready, labels_of, name_of
 from pytest_k8sha.core.model import LABEL_KEY
 from pytest_k8sha.rules.workloads.model import ZONE
 from pytest_k8sha.rules.workloads.node_pools.generations import POOL_LABELS

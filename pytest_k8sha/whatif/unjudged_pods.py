@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import is_ready, owner_of, value_at
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import is_ready, owner_of, value_at
 from pytest_k8sha.core.model import ObjectRef
 
 if TYPE_CHECKING:

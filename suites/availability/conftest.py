@@ -13,14 +13,14 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.plan import Plan
     from pytest_k8sha.disaster_recovery.databases.operators import Database
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.plugin.recording.usage_history import EarlierUsage
     from pytest_k8sha.plugin.session import Session
-    from pytest_k8sha.plugin.usage_history import EarlierUsage
     from pytest_k8sha.rules.usage.history import UsageHistory
     from pytest_k8sha.rules.workloads.model import Inventory
     from pytest_k8sha.suites.availability.broken_workloads import BrokenWorkloads
-    from pytest_k8sha.suites.availability.ingress_controllers import Finder
-    from pytest_k8sha.suites.availability.power_loss import PowerLosses
-    from pytest_k8sha.suites.availability.storage import Storage
+    from pytest_k8sha.suites.availability.disruptions.power_loss import PowerLosses
+    from pytest_k8sha.suites.availability.networking.ingress_controllers import Finder
+    from pytest_k8sha.suites.availability.stateful.storage import Storage
     from pytest_k8sha.whatif.selection import WhatIf
 
 
@@ -50,7 +50,7 @@ def _namespaces_scope(fixture_name: str, config: pytest.Config) -> Literal["func
 def namespaces(request: pytest.FixtureRequest) -> list[str]:
     """The namespaces whose workloads are checked; empty for all non-system namespaces. With ``--k8sha-team``, a check
     that injects faults gets only the team's."""
-    from pytest_k8sha.plugin.teams import namespaces_of_test
+    from pytest_k8sha.plugin.recording.teams import namespaces_of_test
 
     return namespaces_of_test(request)
 
@@ -78,7 +78,10 @@ def inventory(
             objects.ingresses,
         )
     ):
-        from pytest_k8sha.suites.availability.draining import NAME_NAMESPACES, NO_WORKLOAD
+        from pytest_k8sha.suites.availability.disruptions.draining import (
+            NAME_NAMESPACES,
+            NO_WORKLOAD,
+        )
 
         raise NotEvaluated(NO_WORKLOAD, remedy=NAME_NAMESPACES)
     return objects
@@ -86,7 +89,7 @@ def inventory(
 
 @pytest.fixture(scope="session")
 def _earlier_usage(_k8sha: Session) -> EarlierUsage:
-    from pytest_k8sha.plugin.usage_history import EarlierUsage
+    from pytest_k8sha.plugin.recording.usage_history import EarlierUsage
 
     return EarlierUsage(_k8sha)
 
@@ -105,7 +108,7 @@ def usage_history(
 @pytest.fixture(scope="session")
 def goals(request: pytest.FixtureRequest) -> Mapping[str, float]:
     """The time limits of the control plane in seconds, by name: the defaults, overridden by ``--k8sha-goal``."""
-    from pytest_k8sha.suites.availability.control_plane_thresholds import read
+    from pytest_k8sha.suites.availability.control_plane.control_plane_thresholds import read
 
     config = request.config
     return read(config.getoption("k8sha_goal") or config.getini("k8sha_goals"))
@@ -124,7 +127,7 @@ def look_again(
     _k8sha: Session, _named_namespaces: list[str], broken_workloads: BrokenWorkloads
 ) -> Callable[[Cluster], Inventory]:
     """Reads the current workloads, which an earlier check may have disrupted. Excludes the broken ones."""
-    from pytest_k8sha.plugin.teams import namespaces_to_disrupt
+    from pytest_k8sha.plugin.recording.teams import namespaces_to_disrupt
 
     return lambda cluster: broken_workloads.healthy(
         cluster, namespaces_to_disrupt(_k8sha, cluster, _named_namespaces)
@@ -148,7 +151,7 @@ def present(
 def power_losses(request: pytest.FixtureRequest, goals: Mapping[str, float]) -> PowerLosses:
     """Lets the selected checks that stop the same nodes share one loss."""
     from pytest_k8sha.plugin.item_state import case_of
-    from pytest_k8sha.suites.availability.power_loss import PowerLosses
+    from pytest_k8sha.suites.availability.disruptions.power_loss import PowerLosses
 
     cases = filter(None, map(case_of, request.session.items))
     return PowerLosses(
@@ -170,7 +173,7 @@ def databases(
     cluster: Cluster, namespaces: list[str], restore_plan: Plan, request: pytest.FixtureRequest
 ) -> list[Database]:
     """The databases that the plan names or discovery finds. Without one, the check is not evaluated."""
-    from pytest_k8sha.suites.availability.database_replication import found
+    from pytest_k8sha.suites.availability.stateful.database_replication import found
 
     answers = request.config.hook.pytest_k8sha_stateful_plugs(config=request.config)
     return found(

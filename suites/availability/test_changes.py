@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 @pytest.fixture(scope="session")
 def _change(whatif: WhatIf) -> None:
     """Comes before ``_copy_binaries``, because no programs are needed without a change."""
-    from pytest_k8sha.suites.availability import rehearsed_changes
+    from pytest_k8sha.suites.availability.rehearsals import rehearsed_changes
 
     rehearsed_changes.require_change(whatif)
 
@@ -29,7 +29,7 @@ def _change(whatif: WhatIf) -> None:
 def rehearsal(
     cluster: Cluster, whatif: WhatIf, _change: None, _copy_binaries: None
 ) -> Iterator[Rehearsal]:
-    from pytest_k8sha.suites.availability import rehearsed_changes
+    from pytest_k8sha.suites.availability.rehearsals import rehearsed_changes
 
     with ExitStack() as stack:
         yield rehearsed_changes.rehearse(cluster, whatif, stack)

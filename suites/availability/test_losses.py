@@ -12,7 +12,7 @@ from pytest_k8sha.rules.check_index import bundled_test
 
 if TYPE_CHECKING:
     from pytest_k8sha import Cluster, Judge
-    from pytest_k8sha.suites.availability.loss_measurement import LossMeasurement
+    from pytest_k8sha.suites.availability.control_plane.loss_measurement import LossMeasurement
 
 
 @pytest.fixture
@@ -25,7 +25,7 @@ def bench(
     tmp_path: Path,
 ) -> LossMeasurement:
     """The probes and time limits that measure the loss of a member."""
-    from pytest_k8sha.suites.availability.loss_measurement import LossMeasurement
+    from pytest_k8sha.suites.availability.control_plane.loss_measurement import LossMeasurement
 
     return LossMeasurement(cluster, judge, namespace, goals, availability, tmp_path)
 

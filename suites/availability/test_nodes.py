@@ -14,8 +14,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.rules.workloads.model import Inventory
     from pytest_k8sha.suites.availability.broken_workloads import BrokenWorkloads
-    from pytest_k8sha.suites.availability.draining import DrainResult
-    from pytest_k8sha.suites.availability.node_loss import NodeLossResult
+    from pytest_k8sha.suites.availability.disruptions.draining import DrainResult
+    from pytest_k8sha.suites.availability.disruptions.node_loss import NodeLossResult
 
 
 @pytest.fixture(scope="module")
@@ -25,7 +25,7 @@ def drained(
     demands: Mapping[str, TrialThreshold],
 ) -> DrainResult:
     """Drains one node under traffic, then uncordons it."""
-    from pytest_k8sha.suites.availability import draining
+    from pytest_k8sha.suites.availability.disruptions import draining
 
     return draining.drain(cluster, look_again(cluster), demands["drain"])
 
@@ -37,7 +37,7 @@ def without_kubelet(
     demands: Mapping[str, TrialThreshold],
 ) -> NodeLossResult:
     """Stops the kubelet of one node, then powers the node off, and restores both."""
-    from pytest_k8sha.suites.availability import node_loss
+    from pytest_k8sha.suites.availability.disruptions import node_loss
 
     return node_loss.kubelet(cluster, look_again(cluster), demands["kubelet"])
 
@@ -45,7 +45,7 @@ def without_kubelet(
 @pytest.fixture(scope="module")
 def keeper(cluster: Cluster, look_again: Callable[[Cluster], Inventory]) -> str:
     """A worker that runs StatefulSet pods. If there is none, no node is stopped for the pod identity check."""
-    from pytest_k8sha.suites.availability import node_loss
+    from pytest_k8sha.suites.availability.disruptions import node_loss
 
     return node_loss.node_with_stateful_pods(look_again(cluster))
 

@@ -23,7 +23,7 @@ def release_histories(_k8sha: Session, cluster: Cluster) -> list[History]:
     if not cases:
         raise SystemAbsent("no chart was specified", remedy="run `k8sha chart CHART`")
 
-    from pytest_k8sha.plugin.release_context import ReleaseContext
+    from pytest_k8sha.plugin.fixture_support.release_context import ReleaseContext
     from pytest_k8sha.systems.helm.upgrades import case
     from pytest_k8sha.systems.helm.upgrades.lifecycle import UpgradeTester
 

@@ -24,7 +24,7 @@ def snapshots() -> dict[str, ClusterSnapshot]:
 def upgrade(
     cluster: Cluster, whatif: WhatIf, namespaces: list[str], snapshots: dict[str, ClusterSnapshot]
 ) -> Upgrade:
-    from pytest_k8sha.suites.availability import upgrade_readiness
+    from pytest_k8sha.suites.availability.rehearsals import upgrade_readiness
 
     return upgrade_readiness.planned(cluster, whatif, namespaces, snapshots)
 

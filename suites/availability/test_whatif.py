@@ -14,7 +14,7 @@ from pytest_k8sha.rules.check_index import bundled_test
 if TYPE_CHECKING:
     from pytest_k8sha import Cluster
     from pytest_k8sha.plugin.session import Session
-    from pytest_k8sha.suites.availability import rehearsed_losses
+    from pytest_k8sha.suites.availability.rehearsals import rehearsed_losses
     from pytest_k8sha.whatif.copies import Copies
     from pytest_k8sha.whatif.selection import WhatIf
     from pytest_k8sha.whatif.sweep import Sweep
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 @pytest.fixture(scope="module")
 def sweeps() -> Iterator[rehearsed_losses.Sweeps]:
-    from pytest_k8sha.suites.availability import rehearsed_losses
+    from pytest_k8sha.suites.availability.rehearsals import rehearsed_losses
 
     with closing(rehearsed_losses.Sweeps()) as shared:
         yield shared
@@ -49,7 +49,7 @@ def sweep(
 @pytest.fixture(scope="session")
 def _selection(whatif: WhatIf) -> None:
     """Comes before ``_copy_binaries``, because no programs are needed without selected nodes."""
-    from pytest_k8sha.suites.availability import rehearsed_losses
+    from pytest_k8sha.suites.availability.rehearsals import rehearsed_losses
 
     rehearsed_losses.require_selection(whatif)
 

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 @pytest.fixture
 def namespaces(request: pytest.FixtureRequest) -> list[str]:
     """The namespaces whose claims are checked; empty for all non-system namespaces."""
-    from pytest_k8sha.plugin.teams import namespaces_of_test
+    from pytest_k8sha.plugin.recording.teams import namespaces_of_test
 
     return namespaces_of_test(request)
 

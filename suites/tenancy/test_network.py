@@ -11,14 +11,14 @@ from pytest_k8sha.rules.check_index import bundled_test
 
 if TYPE_CHECKING:
     from pytest_k8sha import Cluster, Tenant
-    from pytest_k8sha.rules.tenancy.network.survey import Survey
+    from pytest_k8sha.suites.tenancy.network_isolation.survey import Survey
 
 
 @pytest.fixture(scope="module")
 def survey(cluster: Cluster, tenants: list[Tenant]) -> Iterator[Survey]:
     """Starts probe pods for every tenant on every node and records what they reach, once for this file."""
-    from pytest_k8sha.rules.tenancy.network.survey import clear
-    from pytest_k8sha.rules.tenancy.network.survey import survey as run_survey
+    from pytest_k8sha.suites.tenancy.network_isolation.survey import clear
+    from pytest_k8sha.suites.tenancy.network_isolation.survey import survey as run_survey
 
     result = run_survey(cluster, tenants)
     yield result

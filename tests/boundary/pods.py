@@ -14,7 +14,7 @@ import pytest
 from tests.boundary.sitecustomize import is_inside, refuse
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.forward import Forward
+    from pytest_k8sha.clusters.kube.streaming.forward import Forward
     from pytest_k8sha.core.safety.guard import Guard
 
 CLUSTERS = [ip_network("10.244.0.0/16"), ip_network("10.96.0.0/16")]
@@ -99,7 +99,7 @@ def overhear(data: bytes) -> None:
 @contextmanager
 def watched() -> Iterator[None]:
     """Every request and every word to an agent passes here first."""
-    from pytest_k8sha.clusters.kube.forward import Forward
+    from pytest_k8sha.clusters.kube.streaming.forward import Forward
     from pytest_k8sha.core.safety.guard import Guard
 
     admit, write = Guard.admit, Forward.write

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.runtime.processes import ProcessId
 from tests.integration.helpers.browser import Visitor, chromium
 from tests.integration.helpers.local_clusters import Made, make, provider_in
 

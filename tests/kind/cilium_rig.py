@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 from tests.kind.kind_clusters import ROOT
 
 MANIFESTS = Path(__file__).parent / "data" / "cilium.yaml"

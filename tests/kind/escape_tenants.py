@@ -23,7 +23,7 @@ from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.rules.tenancy import pod_variants
-from pytest_k8sha.rules.tenancy.network.probe_pods import usable_nodes
+from pytest_k8sha.rules.tenancy.network.probing.probe_pods import usable_nodes
 from pytest_k8sha.rules.tenancy.template import establish
 from pytest_k8sha.rules.tenancy.tenant import Tenant
 from pytest_k8sha.systems.kind.engine import Engine

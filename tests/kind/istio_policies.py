@@ -8,7 +8,7 @@ from random import Random
 from typing import Any
 
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.kube.execute import execute
+from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.meshes.callers import CONTAINER, Caller

@@ -18,7 +18,7 @@ from pytest_k8sha.clusters.providers.local.certs import Authority
 from pytest_k8sha.core import clock, yaml_io
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.rules.tenancy.network import probe_pods
+from pytest_k8sha.rules.tenancy.network.probing import probe_pods
 from pytest_k8sha.systems.istio import SYSTEM
 from pytest_k8sha.systems.kind.engine import Engine
 from tests.kind import service_meshes

@@ -12,16 +12,16 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+from pytest_k8sha.clusters.cleanup.recover import Recovered, recover
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.fleet import Fleet
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.provisioner import ClusterProvisioner
-from pytest_k8sha.clusters.recover import Recovered, recover
 from pytest_k8sha.clusters.run import RunFolder
 from pytest_k8sha.clusters.spec import from_options
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.suites.undo_handlers import WAYS

@@ -12,14 +12,14 @@ import yaml
 
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.kube.execute import execute
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.faults.meshes import callers
 from pytest_k8sha.faults.meshes.callers import Reply
-from pytest_k8sha.rules.tenancy.network import probe_pods
+from pytest_k8sha.rules.tenancy.network.probing import probe_pods
 from pytest_k8sha.systems.linkerd.policy_evaluation import DEFAULT_POLICY, GROUP
 from pytest_k8sha.systems.linkerd.policy_rules import ACCESS_POLICIES, GATEWAY_API, INJECT
 from tests.kind.linkerd_rig import OFFICE, TIMEOUT, namespace

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 
 IMAGES = ("localhost/rig/chaos-mesh:1", "localhost/rig/chaos-daemon:1")
 MODULE = "github.com/chaos-mesh/chaos-mesh"

@@ -7,7 +7,7 @@ from typing import Any
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules import mutants
-from pytest_k8sha.suites.availability import cluster_dns
+from pytest_k8sha.suites.availability.networking import cluster_dns
 
 SPREAD = {
     "topologyKey": "kubernetes.io/hostname",

@@ -24,7 +24,7 @@ from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.rules.workloads.inventory import read
 from pytest_k8sha.rules.workloads.model import Inventory, Workload
-from pytest_k8sha.suites.availability.rollouts import STRATEGIC
+from pytest_k8sha.suites.availability.disruptions.rollouts import STRATEGIC
 from pytest_k8sha.systems.kind.engine import Engine
 from pytest_k8sha.systems.kind.options import KindOptions
 from tests.beside import meanwhile

@@ -17,29 +17,30 @@ import pytest
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.certs import Authority
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes import traffic_thresholds
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.rules.workloads.model import Inventory
-from pytest_k8sha.suites.availability import (
-    admission,
+from pytest_k8sha.suites.availability.control_plane import admission
+from pytest_k8sha.suites.availability.disruptions import (
     baseline,
-    cluster_dns,
-    data_persistence,
     draining,
-    ingress_controllers,
     node_loss,
-    node_network_agents,
     pod_loss,
     rolling_update,
     scaling,
-    sessions,
-    volume_provisioning,
     zones,
 )
+from pytest_k8sha.suites.availability.networking import (
+    cluster_dns,
+    ingress_controllers,
+    node_network_agents,
+    sessions,
+)
+from pytest_k8sha.suites.availability.stateful import data_persistence, volume_provisioning
 from tests.kind import name_servers, serving_rig
 from tests.kind.kind_clusters import ROOT, Images
 from tests.kind.serving_rig import MUTANTS, SHOP

@@ -12,8 +12,8 @@ import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.databases.operators import await_primary
 from pytest_k8sha.rules import mutants

@@ -6,7 +6,7 @@ import os
 import sys
 from pathlib import Path
 
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.rules.catalogue import Catalogue
 from tests.kind import kind_clusters

@@ -17,7 +17,7 @@ from pytest_k8sha.faults.chaos.stopped_containers import SUFFIX
 from pytest_k8sha.reports import load
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability import network_replica_loss, network_replicas
+from pytest_k8sha.suites.availability.networking import network_replica_loss, network_replicas
 from pytest_k8sha.systems.calico import SYSTEM, checks
 from pytest_k8sha.systems.kind.engine import Engine
 from tests import detection

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 from tests import detection
 from tests.integration.helpers.commands import Home
 from tests.integration.helpers.release_charts import path_with_helm

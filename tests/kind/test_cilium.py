@@ -15,7 +15,7 @@ from pytest_k8sha.faults.chaos.stopped_containers import SUFFIX
 from pytest_k8sha.reports import load
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability import network_replica_loss
+from pytest_k8sha.suites.availability.networking import network_replica_loss
 from pytest_k8sha.systems.cilium.network_components import LEASE
 from tests import detection
 from tests.integration.helpers.commands import Home

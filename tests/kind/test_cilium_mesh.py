@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.clusters.fleet import Fleet
-from pytest_k8sha.clusters.kube.objects import condition
 from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.objects import condition
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.multicluster.federation import Plan

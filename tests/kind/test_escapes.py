@@ -22,14 +22,13 @@ from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.rules.tenancy.tenant import Tenant
-from pytest_k8sha.suites.tenancy import (
+from pytest_k8sha.suites.tenancy.admission import placement
+from pytest_k8sha.suites.tenancy.fair_share import noise, preempt
+from pytest_k8sha.suites.tenancy.pod_isolation import (
     images,
     kubelet,
     mounts,
-    noise,
-    placement,
     pod_exec,
-    preempt,
     process_isolation,
     token,
     volumes,

@@ -16,10 +16,10 @@ import pytest
 import yaml
 
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.kube.objects import is_ready, name_of, value_at
-from pytest_k8sha.clusters.kube.patches import merge
 from pytest_k8sha.clusters.providers.local.certs import Authority
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.objects import is_ready, name_of, value_at
+from pytest_k8sha.core.kubernetes.patches import merge
 from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.mutants import Change, Mutant

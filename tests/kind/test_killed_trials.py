@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos import lock
-from pytest_k8sha.faults.probes import state_recorder
+from pytest_k8sha.faults.probes.cluster_health import state_recorder
 from pytest_k8sha.rules.mutants import Change, Mutant
 from pytest_k8sha.rules.workloads.model import is_ready
 from pytest_k8sha.systems.kind.engine import Engine
@@ -39,7 +39,7 @@ cluster = Cluster(ClusterState.load(settings.fleets / "east"), Registry().get("k
 """
 
 WEBHOOK = f"""{HEAD}
-from pytest_k8sha.suites.availability import admission
+from pytest_k8sha.suites.availability.control_plane import admission
 from tests.kind.serving_stage import THRESHOLDS
 judge = Judge()
 admission.lose_replica(cluster, judge, THRESHOLDS["webhook"], [space])
@@ -47,7 +47,7 @@ print([f"{{f.subject}}: {{f.seen}}" for f in judge.findings])
 """
 
 IMAGE = f"""{HEAD}
-from pytest_k8sha.suites.availability import rolling_update
+from pytest_k8sha.suites.availability.disruptions import rolling_update
 from pytest_k8sha.rules.workloads.inventory import read
 from tests.kind.serving_stage import THRESHOLDS
 judge = Judge()

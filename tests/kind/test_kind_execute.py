@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.kube.execute import Executed, execute
+from pytest_k8sha.clusters.kube.streaming.execute import Executed, execute
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, TransportError
 from tests.kind import kind_clusters

@@ -14,17 +14,17 @@ import pytest
 import yaml
 
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.kube.objects import name_of
-from pytest_k8sha.clusters.kube.patches import merge
 from pytest_k8sha.core.errors import ApiError, Inconclusive
+from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.patches import merge
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.meshes.callers import PATH
 from pytest_k8sha.faults.meshes.mesh import MeshService
 from pytest_k8sha.faults.meshes.testbed import OUTSIDER, Testbed, settle
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.lint import files
 from pytest_k8sha.rules.lint.linter import lint
+from pytest_k8sha.rules.lint.sources import files
 from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.systems.kind.engine import Engine
 from pytest_k8sha.systems.linkerd import SYSTEM, checks, links

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from pytest_k8sha.clusters.kube.execute import execute
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.clusters.kube.streaming.execute import execute
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup.manifests import backup, restore, selection, verification
 from tests import restore_objects as objects

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.kube.execute import Executed, execute
+from pytest_k8sha.clusters.kube.streaming.execute import Executed, execute
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.engines.partition import api_endpoints

@@ -13,10 +13,11 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters import recover
-from pytest_k8sha.clusters.kube.execute import execute
+from pytest_k8sha.clusters.cleanup import recover
+from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.clusters.providers.registry import Registry
-from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos import lock

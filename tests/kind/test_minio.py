@@ -11,8 +11,8 @@ import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.clusters.kube.execute import execute
-from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.clusters.kube.streaming.execute import execute
+from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.stopped_containers import SUFFIX

@@ -14,7 +14,7 @@ import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.clusters.kube.execute import execute
+from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
@@ -26,11 +26,11 @@ from pytest_k8sha.disaster_recovery.databases.pod_database import (
     PodDatabase,
     drop_journalled_tables,
 )
-from pytest_k8sha.faults.probes.stores import SqlRefused
-from pytest_k8sha.faults.probes.writes import Record
+from pytest_k8sha.faults.probes.data_loss.stores import SqlRefused
+from pytest_k8sha.faults.probes.data_loss.writes import Record
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.suites.availability import database_replication
+from pytest_k8sha.suites.availability.stateful import database_replication
 from pytest_k8sha.systems.mongodb.session import SHARD_ROLES, MongoSession
 from tests import detection
 from tests.kind import database_trials, dump_trials, kind_drills, mongodb_setups, serving_rig

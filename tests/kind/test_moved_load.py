@@ -10,12 +10,13 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.clusters.kube import quantity
-from pytest_k8sha.clusters.kube.list_cache import Snapshot
-from pytest_k8sha.clusters.kube.objects import is_ready, labels_of, name_of
+from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
 from pytest_k8sha.clusters.providers.local.nodes import accepts_pods
 from pytest_k8sha.clusters.providers.twin import reader
-from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.kubernetes import quantity
+from pytest_k8sha.core.kubernetes.objects import is_ready, labels_of, name_of
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports import load
 from pytest_k8sha.whatif.load.prediction import Prediction

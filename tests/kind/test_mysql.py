@@ -19,12 +19,12 @@ from pytest_k8sha.disaster_recovery.databases.pod_database import (
     PodDatabase,
     drop_journalled_tables,
 )
-from pytest_k8sha.faults.probes.stores import SqlRefused
-from pytest_k8sha.faults.probes.writes import Record
+from pytest_k8sha.faults.probes.data_loss.stores import SqlRefused
+from pytest_k8sha.faults.probes.data_loss.writes import Record
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.suites.availability import database_replication
+from pytest_k8sha.suites.availability.stateful import database_replication
 from pytest_k8sha.systems.mysql import SYSTEM
 from pytest_k8sha.systems.mysql.client import CONNECT, MysqlClient
 from tests import detection

@@ -12,7 +12,7 @@ from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.faults.probes import traffic_thresholds
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability import cluster_dns
+from pytest_k8sha.suites.availability.networking import cluster_dns
 from tests import detection
 from tests.kind.name_servers import set_up
 from tests.kind.serving_rig import format_findings, verdict

@@ -8,11 +8,11 @@ import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.rules.tenancy.network.agnhost import Agent
-from pytest_k8sha.rules.tenancy.network.cases import PolicyTestBed
-from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Expected, Outcome
-from pytest_k8sha.rules.tenancy.network.convergence import stopwatch
-from pytest_k8sha.rules.tenancy.network.probe_pods import CONTROL
+from pytest_k8sha.rules.tenancy.network.probing.agnhost import Agent
+from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import Expected, Outcome
+from pytest_k8sha.rules.tenancy.network.probing.probe_pods import CONTROL
+from pytest_k8sha.suites.tenancy.network_isolation.cases import PolicyTestBed
+from pytest_k8sha.suites.tenancy.network_isolation.convergence import stopwatch
 
 CASES = sorted(bundled("fixtures", "network").glob("*.yaml"))
 

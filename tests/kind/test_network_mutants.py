@@ -14,23 +14,32 @@ import yaml
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.clusters.kube.patches import merge
 from pytest_k8sha.clusters.spec import TenantOrder
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.kubernetes.patches import merge
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.catalogue import Catalogue
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Route
-from pytest_k8sha.rules.tenancy.network.probe_pods import usable_nodes
-from pytest_k8sha.rules.tenancy.network.survey import METADATA, ROUTES, Survey, clear, survey
-from pytest_k8sha.rules.tenancy.network.timing import judge_times
+from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import Route
+from pytest_k8sha.rules.tenancy.network.probing.probe_pods import usable_nodes
 from pytest_k8sha.rules.tenancy.template import establish
 from pytest_k8sha.rules.tenancy.tenant import Tenant
-from pytest_k8sha.suites.tenancy.network import CHECKS
-from pytest_k8sha.suites.tenancy.pod_startup_window import judge_alone, judge_window
+from pytest_k8sha.suites.tenancy.network_isolation.network import CHECKS
+from pytest_k8sha.suites.tenancy.network_isolation.pod_startup_window import (
+    judge_alone,
+    judge_window,
+)
+from pytest_k8sha.suites.tenancy.network_isolation.survey import (
+    METADATA,
+    ROUTES,
+    Survey,
+    clear,
+    survey,
+)
+from pytest_k8sha.suites.tenancy.network_isolation.timing import judge_times
 from pytest_k8sha.systems.kind.engine import Engine
 from tests import detection
 from tests.kind import kind_clusters

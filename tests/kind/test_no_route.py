@@ -12,12 +12,12 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.availability import availability
 from pytest_k8sha.faults.probes.traffic import Traffic
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads import service_frontends
-from pytest_k8sha.suites.availability import (
+from pytest_k8sha.rules.workloads.networking import service_frontends
+from pytest_k8sha.suites.availability.disruptions import pod_loss
+from pytest_k8sha.suites.availability.networking import (
     cluster_dns,
     ingress_controllers,
     node_network_agents,
-    pod_loss,
 )
 from tests.kind import serving_rig
 from tests.kind.serving_rig import format_findings, verdict

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pytest_k8sha.clusters.kube.execute import execute
+from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.faults.chaos.engines.registry import engine_for
 from pytest_k8sha.faults.chaos.experiment import Experiment

@@ -22,7 +22,7 @@ from pytest_k8sha.disaster_recovery.databases.operators import primary_of
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.suites import undo_handlers
-from pytest_k8sha.suites.availability import database_replication
+from pytest_k8sha.suites.availability.stateful import database_replication
 from pytest_k8sha.systems.postgres import SYSTEM
 from pytest_k8sha.systems.postgres.database import Postgres, PostgresDatabase
 from tests import detection

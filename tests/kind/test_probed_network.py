@@ -19,9 +19,9 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy.models.existing import ExistingModel
-from pytest_k8sha.rules.tenancy.network import probe_pods
+from pytest_k8sha.rules.tenancy.network.probing import probe_pods
 from pytest_k8sha.rules.tenancy.tenant import Tenant
-from pytest_k8sha.suites.tenancy.probed_connections import judge_probed
+from pytest_k8sha.suites.tenancy.network_isolation.probed_connections import judge_probed
 from tests import detection
 from tests.matrix import Matrix
 

@@ -12,7 +12,7 @@ from pytest_k8sha.faults.probes.traffic import Traffic
 from pytest_k8sha.rules.catalogue import Catalogue
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads.model import Workload
-from pytest_k8sha.rules.workloads.service_frontends import ServiceFrontend
+from pytest_k8sha.rules.workloads.networking.service_frontends import ServiceFrontend
 from tests import detection
 from tests.kind import serving_rig, serving_stage
 from tests.kind.kind_clusters import Images

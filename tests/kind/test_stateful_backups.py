@@ -13,9 +13,10 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import LABEL_EXPIRES, LABEL_OWNER, LABEL_RUN, nonce
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
 from pytest_k8sha.rules import mutants

@@ -15,10 +15,10 @@ import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.clusters.kube.execute import Executed, execute
-from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.clusters.kube.streaming.execute import Executed, execute
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.disaster_recovery.backup.databases import scratch_pod
 from pytest_k8sha.disaster_recovery.backup.helper_pod import HOME

@@ -19,9 +19,9 @@ import yaml
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.clusters.kube.objects import name_of
-from pytest_k8sha.clusters.kube.patches import merge
 from pytest_k8sha.clusters.providers.local.certs import Authority
+from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.patches import merge
 from pytest_k8sha.reports import load
 from pytest_k8sha.reports.model import Result
 from pytest_k8sha.rules import mutants

@@ -11,9 +11,9 @@ import yaml
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.clusters.kube.execute import execute
-from pytest_k8sha.core import processes
+from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules import mutants

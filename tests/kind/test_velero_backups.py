@@ -6,7 +6,7 @@ import os
 import sys
 from pathlib import Path
 
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.systems.kind.engine import Engine
 from tests.integration.helpers import velero_rig
 from tests.kind import kind_clusters

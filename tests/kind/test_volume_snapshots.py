@@ -9,7 +9,7 @@ import pytest
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup.plan import VolumePlan
-from pytest_k8sha.faults.probes.control_plane import server_time
+from pytest_k8sha.faults.probes.cluster_health.control_plane import server_time
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.mutants import Change, Mutant

@@ -21,9 +21,10 @@ from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.provisioner import ClusterProvisioner
 from pytest_k8sha.clusters.run import RunFolder
 from pytest_k8sha.clusters.spec import FleetSpec
-from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.lazy import cached_property
-from pytest_k8sha.core.processes import usable_cores
+from pytest_k8sha.core.runtime import processes
+from pytest_k8sha.core.runtime.processes import usable_cores
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.settings import Settings

@@ -26,7 +26,7 @@ from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup.manifests import backup
-from pytest_k8sha.faults.probes import canary
+from pytest_k8sha.faults.probes.cluster_health import canary
 from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.systems.etcd import snapshot
 from tests.integration.helpers import s3

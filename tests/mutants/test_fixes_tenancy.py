@@ -19,15 +19,15 @@ import yaml
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.model import Impact, Run
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules import mutants, permissions
 from pytest_k8sha.rules.catalogue import SUITES, Catalogue
 from pytest_k8sha.rules.tenancy import pod_variants
-from pytest_k8sha.rules.tenancy.fixes.pod_security import meets
 from pytest_k8sha.rules.tenancy.tenant import Tenant
+from pytest_k8sha.suites.tenancy.fixes.pod_security import meets
 from tests.conftest import kept
 from tests.mutants import fix_proof
 from tests.mutants.fix_proof import Json

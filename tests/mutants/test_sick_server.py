@@ -27,7 +27,7 @@ from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.rules.tenancy.models.namespace import NamespaceModel
 from pytest_k8sha.rules.tenancy.models.registry import Models
-from pytest_k8sha.rules.tenancy.usage import Thresholds
+from pytest_k8sha.rules.tenancy.resource_usage.usage import Thresholds
 from tests.mutants.sick_server import SickServer
 
 if TYPE_CHECKING:

@@ -27,7 +27,7 @@ for _name in (
     *(
         "pytest_k8sha.reports.html",
         "pytest_k8sha.reports.terminal",
-        "pytest_k8sha.plugin.parametrise",
+        "pytest_k8sha.plugin.collection.parametrise",
     ),
     *(
         f"pytest_k8sha.plugin.{name}"

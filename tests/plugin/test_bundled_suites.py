@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha import Impact, Severity
-from pytest_k8sha.cli import pytest_process
-from pytest_k8sha.cli.check_selection import select
-from pytest_k8sha.core import processes
+from pytest_k8sha.cli.checks import pytest_process
+from pytest_k8sha.cli.checks.check_selection import select
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.plugin.activation import activate
 from pytest_k8sha.plugin.options import SELECTION_MARKERS

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 from tests.plugin.conftest import HEAD
 
 if TYPE_CHECKING:
@@ -22,7 +22,7 @@ FIXTURES = """
 @pytest.fixture(autouse=True)
 def unhurried(monkeypatch):
     # All of a diagnosis is wanted, and a busy machine is slow to get there.
-    monkeypatch.setattr("pytest_k8sha.rules.tenancy.diagnostics.BUDGET", 60.0)
+    monkeypatch.setattr("pytest_k8sha.rules.tenancy.failure_state.diagnostics.BUDGET", 60.0)
 
 MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "settings"}, "data": {"a": "b"}}
 
@@ -305,7 +305,7 @@ def test_namespaces_end_in_the_background_and_one_that_does_not_is_reported(
 ) -> None:
     """The run does not wait for them after ordinary tests. Their journal stays until a later run finds them gone; what
     is still there when it should not be is told by that run, and `k8sha recover` knows of it."""
-    from pytest_k8sha.clusters import recover
+    from pytest_k8sha.clusters.cleanup import recover
     from pytest_k8sha.clusters.providers.registry import Registry
 
     real.write(ENDS.replace("FINALIZERS", "['example.com/stays']"))
@@ -401,7 +401,7 @@ def test_a(judge, cluster):
 @check("TST-DIE-002", "t", severity="high", impact="observe")
 def test_b(judge, cluster):
     import os, signal
-    from pytest_k8sha.core.processes import ProcessId
+    from pytest_k8sha.core.runtime.processes import ProcessId
     supervisor = ProcessId(**cluster.state.details["supervisor"])
     assert supervisor.end(20)
     cluster.client.get("/version")

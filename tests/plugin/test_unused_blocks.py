@@ -13,7 +13,7 @@ from contextlib import nullcontext
 import pytest
 
 from pytest_k8sha import availability
-from pytest_k8sha.core.blocks import check_at_end, must_enter
+from pytest_k8sha.core.assertions.blocks import check_at_end, must_enter
 
 def missed():
     raise AssertionError

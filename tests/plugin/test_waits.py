@@ -7,7 +7,7 @@ from pytest_k8sha import check
 
 @check("APP-WAI-001", "It waits", severity="low", impact="observe")
 def test_waits(eventually, judge, monkeypatch):
-    monkeypatch.setattr("pytest_k8sha.plugin.waits.DISPLAY_DELAY", 0.0)
+    monkeypatch.setattr("pytest_k8sha.plugin.output.waits.DISPLAY_DELAY", 0.0)
     answers = iter([False, False, True])
     eventually(lambda: next(answers), what="the third answer", interval=0.01, timeout=30)
     judge.passed("subject")

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any
 import yaml
 
 from pytest_k8sha.clusters.kube.discovery import Kind
-from pytest_k8sha.clusters.kube.objects import group_of
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.rules.tenancy.network import tenant_connections
 from tests.unit.uncached import uncached
 

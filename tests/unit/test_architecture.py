@@ -27,14 +27,14 @@ SEAMS = {
     "pytest": {"plugin/"},
     "_pytest": set(),
     "time": {"core/clock.py", AGENT},
-    "subprocess": {"core/processes.py", AGENT},
+    "subprocess": {"core/runtime/processes.py", AGENT},
     "kubernetes": {"clusters/kube/"},
     "urllib3": {
         "clusters/kube/client.py",
-        "clusters/kube/connection.py",
-        "clusters/kube/tls.py",
+        "clusters/kube/transport/connection.py",
+        "clusters/kube/transport/tls.py",
         "clusters/providers/local/download.py",
-        "core/http_proxy.py",  # for servers other than Kubernetes
+        "core/network/http_proxy.py",  # for servers other than Kubernetes
     },
     "requests": set(),
 }
@@ -108,8 +108,8 @@ def test_no_modules_import_each_other() -> None:
 
 
 def test_each_seam_has_one_owner() -> None:
-    """Only `core.clock` reads the clock, only `core.processes` starts programs, only `plugin/` imports pytest, only
-    `kube/` the Kubernetes client."""
+    """Only `core.clock` reads the clock, only `core.runtime.processes` starts programs, only `plugin/` imports pytest,
+    only `kube/` the Kubernetes client."""
     wrong = []
     for path in MODULES:
         relative = str(path.relative_to(PACKAGE))
@@ -136,7 +136,7 @@ def test_the_agent_imports_only_itself_hpack_and_the_standard_library() -> None:
 
 def test_only_the_client_sends_requests() -> None:
     """The connection pools for Kubernetes are created in one module, and used in one other."""
-    for word, module in (("pool_manager", "connection"), ("connection.route", "client")):
+    for word, module in (("pool_manager", "transport/connection"), ("connection.route", "client")):
         users = [str(p.relative_to(PACKAGE)) for p in MODULES if word in p.read_text()]
         assert users == [f"clusters/kube/{module}.py"]
 
@@ -176,14 +176,14 @@ def test_recover_knows_every_temporary_folder() -> None:
     assert uses == {
         ("core/temporary.py", "gettempdir"),
         ("core/files.py", "gettempdir"),
-        ("plugin/xdist.py", "gettempdir"),
-        ("cli/pytest_process.py", "TemporaryFile"),
+        ("plugin/parallel/xdist.py", "gettempdir"),
+        ("cli/checks/pytest_process.py", "TemporaryFile"),
     }
 
 
 def test_every_program_dies_with_its_parent() -> None:
-    """`core.processes.run` and `interactive` always have a watchdog. The supervisor of a cluster and the sender of a
-    probe watch their parent themselves."""
+    """`core.runtime.processes.run` and `interactive` always have a watchdog. The supervisor of a cluster and the sender
+    of a probe watch their parent themselves."""
     unwatched = {
         str(path.relative_to(PACKAGE))
         for path in with_words(r"processes\.start\(")
@@ -197,10 +197,10 @@ def test_every_program_dies_with_its_parent() -> None:
         r"\bos\.(fork|system|popen|spawn|posix_spawn)|multiprocessing|ProcessPool|create_subprocess"
     )
     assert with_words(rf"{other_ways}|processes import [^\n]*\bstart\b") == [
-        PACKAGE / "core" / "fork.py"
+        PACKAGE / "core" / "runtime" / "fork.py"
     ]
-    assert with_words(r"\bcore\.fork\b|core import [^\n]*\bfork\b") == [
-        PACKAGE / "core" / "processes.py"
+    assert with_words(r"\bruntime\.fork\b|runtime import [^\n]*\bfork\b") == [
+        PACKAGE / "core" / "runtime" / "processes.py"
     ]
 
 

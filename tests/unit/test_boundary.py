@@ -10,9 +10,9 @@ from urllib.parse import quote
 
 import pytest
 
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.model import METADATA_SERVICE
-from pytest_k8sha.rules.tenancy.network.agnhost import dial
+from pytest_k8sha.core.runtime import processes
+from pytest_k8sha.rules.tenancy.network.probing.agnhost import dial
 from tests.boundary import pods
 from tests.boundary.sitecustomize import REFUSED, OutsideRefused, is_inside, nothing_refused, watch
 

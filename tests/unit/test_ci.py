@@ -17,7 +17,8 @@ from ci.runner import history, lanes, rotation
 from ci.runner.lane_run import LaneRun
 from ci.runner.lanes import Lane
 from ci.runner.scheduler import Scheduler
-from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import Catalogue
 

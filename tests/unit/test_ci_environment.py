@@ -9,7 +9,7 @@ import pytest
 
 from ci.runner import changes, history, lanes
 from ci.runner.lanes import Lane
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 
 ROOT = Path(__file__).parents[2]
 GIT_ENVIRONMENT = {

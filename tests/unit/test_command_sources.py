@@ -51,7 +51,7 @@ NOT_COMMANDS = {
     ): "the caller of `cluster.kubectl` writes the arguments",
     ("clusters/verbs/verbs.py", "f'kubectl {verb[0]}'"): "names the feature that needs real pods",
     ("rules/lint/containers/kubectl.py", "kubectl {"): "describes a command in the user's manifest",
-    ("clusters/recover.py", "k8sha recover held"): "a sentence",
+    ("clusters/cleanup/recover.py", "k8sha recover held"): "a sentence",
     ("reports/html.py", "k8sha report · run"): "a title",
     ("systems/kind/command.py", "kind create cluster {outcome}"): "a sentence",
     (

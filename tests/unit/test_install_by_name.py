@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.cli import init
+from pytest_k8sha.cli.project import init
 
 ROOT = Path(__file__).parents[2]
 PUBLISHED = (

@@ -18,7 +18,7 @@ import yaml
 from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 from tests.chart_sources import commit, git, write_chart
 from tests.child import LIGHT
 from tests.platforms import linux_scripts

@@ -5,8 +5,8 @@ from __future__ import annotations
 from types import SimpleNamespace
 from typing import Any
 
-from pytest_k8sha.clusters.kube.list_cache import Snapshot
-from pytest_k8sha.clusters.kube.retries import Retries
+from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
+from pytest_k8sha.clusters.kube.transport.retries import Retries
 
 
 def uncached(cluster: Any) -> Any:

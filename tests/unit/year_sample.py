@@ -35,7 +35,8 @@ from pytest_k8sha.disaster_recovery.continuity.drill_record import (
 )
 from pytest_k8sha.disaster_recovery.continuity.period import Period
 from pytest_k8sha.drills.conclusion import conclude
-from pytest_k8sha.reports import exceptions, exports
+from pytest_k8sha.reports import exceptions
+from pytest_k8sha.reports.formats import exports
 from pytest_k8sha.reports.nightly.baseline import Baseline
 from pytest_k8sha.reports.nightly.night import Night
 from pytest_k8sha.reports.nightly.store import FolderStore

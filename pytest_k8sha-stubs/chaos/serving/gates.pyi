@@ -1,1 +1,1 @@
-from pytest_k8sha.suites.availability.ingress_controllers import *
+from pytest_k8sha.suites.availability.networking.ingress_controllers import *

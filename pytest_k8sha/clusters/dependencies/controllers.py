@@ -6,8 +6,8 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.dependencies.routes import GATEWAY_API
-from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of, name_of, value_at
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, name_of, value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object

@@ -37,23 +37,23 @@ from pytest_k8sha.clusters.dependencies.settings import (
     settings,
 )
 from pytest_k8sha.clusters.dependencies.unresolved import Meaning, meaning, meaning_of_port
-from pytest_k8sha.clusters.kube.data_keys import without_masking
-from pytest_k8sha.clusters.kube.label_index import SelectorIndex
-from pytest_k8sha.clusters.kube.objects import (
+from pytest_k8sha.clusters.kube.listing.data_keys import without_masking
+from pytest_k8sha.core.errors import ApiError, KindNotServed, RequestError
+from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.label_index import SelectorIndex
+from pytest_k8sha.core.kubernetes.objects import (
     annotations_of,
     is_terminated,
     labels_of,
     owner_of,
     value_at,
 )
-from pytest_k8sha.core.errors import ApiError, KindNotServed, RequestError
-from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import plural_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.settings import ConfigMaps
-    from pytest_k8sha.clusters.kube.list_cache import Snapshot
+    from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
     from pytest_k8sha.clusters.kube.resources import Object
 
 ANNOTATION = "k8sha.dev/dependencies"

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from pytest_k8sha.clusters.dependencies.addresses import Address
 from pytest_k8sha.clusters.dependencies.edges import Edge
-from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import ObjectRef
 
 if TYPE_CHECKING:

@@ -24,8 +24,9 @@ from yaml import YAMLError
 from pytest_k8sha.clusters.kube import protobuf
 from pytest_k8sha.clusters.kube.foreign_requests import read_secrets_again
 from pytest_k8sha.clusters.kube.kubeconfig import single_context
-from pytest_k8sha.core import api_only, files, yaml_io
+from pytest_k8sha.core import files, yaml_io
 from pytest_k8sha.core.errors import ApiError, ImpactRefused, K8shaError
+from pytest_k8sha.core.network import api_only
 
 if TYPE_CHECKING:
     import urllib3

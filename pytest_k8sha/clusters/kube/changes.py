@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
-from pytest_k8sha.clusters.kube.objects import controller, value_at
 from pytest_k8sha.core.fix import Change
+from pytest_k8sha.core.kubernetes.objects import controller, value_at
 from pytest_k8sha.core.registry import ExtensionPoint, Lazy
 
 if TYPE_CHECKING:

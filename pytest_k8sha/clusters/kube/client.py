@@ -18,18 +18,19 @@ from urllib.parse import urlencode
 import urllib3
 
 from pytest_k8sha import __version__
-from pytest_k8sha.clusters.kube import failed_lists, responses
-from pytest_k8sha.clusters.kube.connection import Connection, Connector, private_file
 from pytest_k8sha.clusters.kube.discovery import TIMEOUT, Discovery
+from pytest_k8sha.clusters.kube.listing import failed_lists
 from pytest_k8sha.clusters.kube.resources import Resource
-from pytest_k8sha.clusters.kube.responses import Answer as Answer
-from pytest_k8sha.clusters.kube.retries import Retries
+from pytest_k8sha.clusters.kube.transport import responses
+from pytest_k8sha.clusters.kube.transport.connection import Connection, Connector, private_file
+from pytest_k8sha.clusters.kube.transport.responses import Answer as Answer
+from pytest_k8sha.clusters.kube.transport.retries import Retries
 from pytest_k8sha.core.errors import ApiError, Inconclusive, TransportError
 
 if TYPE_CHECKING:
     from kubernetes.client import ApiClient
 
-    from pytest_k8sha.clusters.kube.credential_source import Credential
+    from pytest_k8sha.clusters.kube.auth.credential_source import Credential
     from pytest_k8sha.core.safety.guard import Guard
 
     _Make = Callable[[], Connection | ApiClient]
@@ -263,7 +264,7 @@ class Client:
         from kubernetes.stream.ws_client import get_websocket_url
         from websocket import WebSocketBadStatusException, WebSocketException
 
-        from pytest_k8sha.clusters.kube.stream import Stream
+        from pytest_k8sha.clusters.kube.streaming.stream import Stream
 
         headers = {}
         for setting in configuration.auth_settings().values():

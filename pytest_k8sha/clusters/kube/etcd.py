@@ -21,11 +21,12 @@ from pathlib import Path
 from typing import Any, NamedTuple, Self, cast
 from urllib.parse import urlsplit
 
-from pytest_k8sha.clusters.kube.tls import closing
-from pytest_k8sha.core import clock, files, trust_store
+from pytest_k8sha.clusters.kube.transport.tls import closing
+from pytest_k8sha.core import clock, files
 from pytest_k8sha.core.errors import ApiError, ImpactRefused, TransportError
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.network import trust_store
 
 TIMEOUT = 3.0
 """The request timeout in seconds. A member without quorum takes 7 s to time out a linearizable request."""

@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
 from pytest_k8sha.clusters.kube.kubeconfig_rules import mistyped_fields
-from pytest_k8sha.core.addresses import join_host_port
 from pytest_k8sha.core.errors import EnvironmentFailure, FileProblem, FileProblems, UsageError
+from pytest_k8sha.core.network.addresses import join_host_port
 from pytest_k8sha.core.settings import NO_HOME
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.connection import Connector
+    from pytest_k8sha.clusters.kube.transport.connection import Connector
 
 SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 IN_CLUSTER = "in-cluster"
@@ -47,7 +47,7 @@ class Context:
         A call raises `EnvironmentFailure` when the credentials cannot be used, such as an exec plugin that fails.
         """
         # Imported here, because some commands send no requests.
-        from pytest_k8sha.clusters.kube.connection import Connector
+        from pytest_k8sha.clusters.kube.transport.connection import Connector
 
         cluster = self._part("clusters", "cluster")
         user = self._part("users", "user")

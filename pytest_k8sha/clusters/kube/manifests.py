@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import integer_fields
-from pytest_k8sha.core import garbage_collection
 from pytest_k8sha.core.errors import FileProblem, FileProblems
+from pytest_k8sha.core.runtime import garbage_collection
 from pytest_k8sha.core.yaml_io import SUFFIXES
 from pytest_k8sha.core.yaml_io import documents as yaml_documents
 from pytest_k8sha.core.yaml_io.documents import line_of as line_of

@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, runtime_checkable
 
 from pytest_k8sha.core import files
-from pytest_k8sha.core.addresses import join_host_port
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.network.addresses import join_host_port
 
 if TYPE_CHECKING:
     from contextlib import AbstractContextManager
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.clusters.kube.etcd import EtcdAccess
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.core.processes import ProcessId
+    from pytest_k8sha.core.runtime.processes import ProcessId
     from pytest_k8sha.core.safety.journal import Journal
 
 Progress = Callable[[str], None]

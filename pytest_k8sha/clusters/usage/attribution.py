@@ -8,10 +8,10 @@ from dataclasses import replace
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import labels_of, value_at
 from pytest_k8sha.clusters.usage import model
 from pytest_k8sha.clusters.usage.model import Peaks
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
 from pytest_k8sha.core.text import listed
 
 if TYPE_CHECKING:

@@ -7,12 +7,12 @@ from contextlib import suppress
 from ipaddress import IPv4Network
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import name_of, owner_of, value_at
 from pytest_k8sha.clusters.usage.model import ControlPlaneUsage
 from pytest_k8sha.core.errors import ApiError, KindNotServed, RequestError
+from pytest_k8sha.core.kubernetes.objects import name_of, owner_of, value_at
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.list_cache import Snapshot
+    from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
     from pytest_k8sha.clusters.kube.resources import Object
 
 DEFAULT_ETCD_QUOTA = 2 * 2**30

@@ -6,12 +6,13 @@ from collections.abc import Callable, Collection
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube import quantity
-from pytest_k8sha.clusters.kube.objects import name_of
-from pytest_k8sha.clusters.kube.timestamps import seconds_of
 from pytest_k8sha.clusters.usage.model import Amount, Usage
-from pytest_k8sha.core import clock, garbage_collection
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, RequestError, UsageError
+from pytest_k8sha.core.kubernetes import quantity
+from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.timestamps import seconds_of
+from pytest_k8sha.core.runtime import garbage_collection
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client

@@ -6,9 +6,9 @@ import re
 
 from pydantic import BaseModel, Field, field_validator, model_validator
 
-from pytest_k8sha.core import http_request
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.core.http_auth import AuthSettings
+from pytest_k8sha.core.network import http_request
+from pytest_k8sha.core.network.http_auth import AuthSettings
 
 _LABEL = r"[A-Za-z_]\w*=[^+]+"
 

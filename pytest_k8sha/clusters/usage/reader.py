@@ -10,11 +10,11 @@ from pytest_k8sha.clusters.usage import attribution, control_plane, metrics_api
 from pytest_k8sha.clusters.usage.model import ControlPlaneUsage, Peaks, Usage
 from pytest_k8sha.clusters.usage.options import MonitoringOptions
 from pytest_k8sha.clusters.usage.support import USAGE_SUPPORT
-from pytest_k8sha.core import api_only
 from pytest_k8sha.core.errors import ApiError, RequestError
+from pytest_k8sha.core.network import api_only
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.list_cache import Snapshot
+    from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
 
 
 def read_usage(lists: Snapshot, namespaces: Collection[str] = ()) -> Usage:

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.core import caller
+from pytest_k8sha.core.assertions import caller
 from pytest_k8sha.core.errors import UsageError
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks

@@ -8,9 +8,9 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import condition, group_of, is_ready
 from pytest_k8sha.clusters.verbs import custom_readiness, jsonpath, partial_objects
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.kubernetes.objects import condition, group_of, is_ready
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
@@ -60,7 +60,7 @@ def parse(text: WaitCondition) -> Goal:
     if inspect.iscoroutinefunction(text):  # its result would always be true
         raise UsageError("a condition cannot be an async function", remedy="define it with def")
     if callable(text):
-        from pytest_k8sha.core.condition_source import expression
+        from pytest_k8sha.core.assertions.condition_source import expression
 
         return Goal(f"satisfies {expression(text)}", _judge_by_function(text))
 

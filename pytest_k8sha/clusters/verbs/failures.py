@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import (
+from pytest_k8sha.core.kubernetes.objects import (
     annotations_of,
     condition,
     container_statuses,
@@ -16,8 +16,8 @@ from pytest_k8sha.clusters.kube.objects import (
     is_serving,
     is_terminated,
 )
-from pytest_k8sha.clusters.kube.quantity import scaled
-from pytest_k8sha.clusters.kube.timestamps import seconds_of
+from pytest_k8sha.core.kubernetes.quantity import scaled
+from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object

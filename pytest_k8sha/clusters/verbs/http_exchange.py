@@ -11,14 +11,14 @@ from contextlib import closing
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import simulated_nodes
-from pytest_k8sha.clusters.kube.connection import warm
-from pytest_k8sha.clusters.kube.forward import ERRORS, Forward, is_refusal
-from pytest_k8sha.clusters.kube.objects import is_serving, name_of, value_at
+from pytest_k8sha.clusters.kube.streaming.forward import ERRORS, Forward, is_refusal
+from pytest_k8sha.clusters.kube.transport.connection import warm
 from pytest_k8sha.clusters.verbs import wait
 from pytest_k8sha.clusters.verbs.http_messages import PodRequest, RequestFailed, Response
 from pytest_k8sha.clusters.verbs.ports import endpoint
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, Inconclusive, K8shaError, TransportError
+from pytest_k8sha.core.kubernetes.objects import is_serving, name_of, value_at
 from pytest_k8sha.core.wait import at_once
 
 if TYPE_CHECKING:

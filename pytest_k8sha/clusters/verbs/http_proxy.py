@@ -13,7 +13,7 @@ from pytest_k8sha.core.errors import K8shaError
 if TYPE_CHECKING:
     import socket
 
-    from pytest_k8sha.clusters.kube.forward import Forward
+    from pytest_k8sha.clusters.kube.streaming.forward import Forward
 
 LONGEST_HEAD = 65536
 

@@ -13,8 +13,8 @@ from pathlib import Path
 from typing import Any
 
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.clusters.kube.objects import group_of
 from pytest_k8sha.core.errors import FileProblem, FileProblems
+from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.core.safety.free_text import SENSITIVE, redact_text
 from pytest_k8sha.core.safety.redact import MASK
 

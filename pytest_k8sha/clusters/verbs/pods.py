@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import (
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.kubernetes.objects import (
     annotations_of,
     controller,
     is_being_deleted,
@@ -13,8 +14,7 @@ from pytest_k8sha.clusters.kube.objects import (
     labels_of,
     name_of,
 )
-from pytest_k8sha.clusters.kube.selectors import covers, selects
-from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.kubernetes.selectors import covers, selects
 from pytest_k8sha.core.model import ObjectRef
 
 if TYPE_CHECKING:

@@ -8,9 +8,11 @@ import threading
 from collections.abc import Callable
 from typing import Any, Self
 
-from pytest_k8sha.clusters.kube.forward import ERRORS, Forward, is_refusal
-from pytest_k8sha.core import api_only, clock, descriptors
+from pytest_k8sha.clusters.kube.streaming.forward import ERRORS, Forward, is_refusal
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.network import api_only
+from pytest_k8sha.core.runtime import descriptors
 
 HOST = "127.0.0.1"
 CONNECT_TIMEOUT = 15.0

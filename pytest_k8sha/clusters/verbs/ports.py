@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import is_being_deleted, value_at
 from pytest_k8sha.clusters.verbs.pods import pods_of
 from pytest_k8sha.core.errors import Inconclusive, UsageError
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client

@@ -7,8 +7,8 @@ import shutil
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import ProgramUnavailable
+from pytest_k8sha.core.runtime import processes
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
 

@@ -10,9 +10,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol, overload
 
 from pytest_k8sha.clusters.kube import simulated_nodes
-from pytest_k8sha.clusters.kube.execute import Executed, execute
-from pytest_k8sha.clusters.kube.forward import Forward
-from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.clusters.kube.streaming.execute import Executed, execute
+from pytest_k8sha.clusters.kube.streaming.forward import Forward
 from pytest_k8sha.clusters.verbs import command as kubectl
 from pytest_k8sha.clusters.verbs import conditions, container_logs
 from pytest_k8sha.clusters.verbs.applied import AppliedObjects
@@ -24,9 +23,11 @@ from pytest_k8sha.clusters.verbs.references import ObjectName
 from pytest_k8sha.clusters.verbs.wait import STEADY, Wait
 from pytest_k8sha.clusters.verbs.wait_arguments import WaitArguments
 from pytest_k8sha.clusters.verbs.wait_group import await_all
-from pytest_k8sha.core import caller, clock
-from pytest_k8sha.core.blocks import must_enter
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.assertions import caller
+from pytest_k8sha.core.assertions.blocks import must_enter
 from pytest_k8sha.core.errors import ClusterLost, NodesSimulated, UsageError
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import Impact
 

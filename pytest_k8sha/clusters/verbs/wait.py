@@ -6,13 +6,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import condition
-from pytest_k8sha.clusters.kube.timestamps import seconds_of
 from pytest_k8sha.clusters.verbs import failures
 from pytest_k8sha.clusters.verbs.container_logs import last_lines
 from pytest_k8sha.clusters.verbs.pods import current_pods, pods_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, KindNotServed, WaitFailed
+from pytest_k8sha.core.kubernetes.objects import condition
+from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:

@@ -7,13 +7,13 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube import selectors
-from pytest_k8sha.clusters.kube.objects import labels_of, value_at
 from pytest_k8sha.clusters.verbs import conditions, partial_objects
 from pytest_k8sha.clusters.verbs.wait import WITH_PODS, Wait
 from pytest_k8sha.clusters.verbs.wait_group import SelectedObjects
-from pytest_k8sha.core import caller
+from pytest_k8sha.core.assertions import caller
 from pytest_k8sha.core.errors import KindNotServed, UsageError
+from pytest_k8sha.core.kubernetes import selectors
+from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
 from pytest_k8sha.core.yaml_io import SUFFIXES
 
 if TYPE_CHECKING:

@@ -6,9 +6,9 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import is_being_deleted, name_of
 from pytest_k8sha.clusters.verbs.wait import GROWTH, SHOWN, Look, Wait
 from pytest_k8sha.core.errors import KindNotServed
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:

@@ -18,8 +18,9 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import unquote, urlencode
 
 from pytest_k8sha import __version__
-from pytest_k8sha.core import clock, trust_store, wait
+from pytest_k8sha.core import clock, wait
 from pytest_k8sha.core.errors import EnvironmentFailure
+from pytest_k8sha.core.network import trust_store
 from pytest_k8sha.core.safety.redact import Redactor
 
 if TYPE_CHECKING:

@@ -23,7 +23,7 @@ from typing import Any
 
 from pytest_k8sha.core import limits
 from pytest_k8sha.core.errors import EnvironmentFailure
-from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.safety.jsonl import Lines
 
 

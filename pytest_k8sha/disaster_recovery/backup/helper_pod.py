@@ -7,11 +7,12 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters import helper_pods, volume_cleanup
-from pytest_k8sha.clusters.kube.execute import Executed, execute
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
-from pytest_k8sha.clusters.kube.quantity import parse
+from pytest_k8sha.clusters import helper_pods
+from pytest_k8sha.clusters.cleanup import volume_cleanup
+from pytest_k8sha.clusters.kube.streaming.execute import Executed, execute
 from pytest_k8sha.core.errors import ApiError, Inconclusive
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.core.model import nonce
 
 if TYPE_CHECKING:
@@ -98,7 +99,8 @@ class HelperPod:
     namespace: str
 
     def run(self, script: str, *arguments: str, timeout: float) -> Executed:
-        """Runs a shell script with arguments. Raises the errors of `pytest_k8sha.clusters.kube.execute.execute`."""
+        """Runs a shell script with arguments. Raises the errors of
+        `pytest_k8sha.clusters.kube.streaming.execute.execute`."""
         return execute(
             self.client,
             self.name,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pytest_k8sha.clusters.kube import cron
-from pytest_k8sha.clusters.kube.timestamps import hours
+from pytest_k8sha.core.kubernetes.timestamps import hours
 
 LEAST_GRACE, MOST_GRACE = 3600.0, 12 * 3600.0
 """Seconds that a backup may take to complete: half of the schedule's interval, within these limits."""

@@ -9,9 +9,10 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core import garbage_collection, yaml_io
+from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.errors import FileProblem, FileProblems
 from pytest_k8sha.core.limits import LimitExceeded
+from pytest_k8sha.core.runtime import garbage_collection
 from pytest_k8sha.core.yaml_io import documents as yaml_documents
 from pytest_k8sha.core.yaml_io import encoding
 from pytest_k8sha.core.yaml_io.models import Model, validate

@@ -12,8 +12,8 @@ from pytest_k8sha.disaster_recovery.databases.operators import SplitBrain as Spl
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.faults.probes.writer import Writer
-    from pytest_k8sha.faults.probes.writes import Record
+    from pytest_k8sha.faults.probes.data_loss.writer import Writer
+    from pytest_k8sha.faults.probes.data_loss.writes import Record
 
 
 class Seat(Protocol):

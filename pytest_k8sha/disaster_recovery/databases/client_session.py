@@ -6,11 +6,11 @@ from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, ClassVar, Self
 
-from pytest_k8sha.clusters.kube.exec_session import CommandEnded, ExecSession
+from pytest_k8sha.clusters.kube.streaming.exec_session import CommandEnded, ExecSession
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, Inconclusive, RequestError, TransportError
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.faults.probes.stores import SqlRefused
+from pytest_k8sha.faults.probes.data_loss.stores import SqlRefused
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client

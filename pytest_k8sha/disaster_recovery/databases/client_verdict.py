@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.faults.probes import thresholds
-from pytest_k8sha.faults.probes.read_anomalies import Anomaly, Read, find_anomalies
+from pytest_k8sha.faults.probes.data_loss.read_anomalies import Anomaly, Read, find_anomalies
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.databases.clients import EndpointClient

@@ -7,19 +7,19 @@ from contextlib import closing, suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import is_serving, name_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
+from pytest_k8sha.core.kubernetes.objects import is_serving, name_of
 from pytest_k8sha.disaster_recovery.databases.engine import Server
+from pytest_k8sha.faults.probes.data_loss.read_anomalies import Read, as_bits
+from pytest_k8sha.faults.probes.data_loss.stores import TIMEOUT, SqlRefused
+from pytest_k8sha.faults.probes.data_loss.writes import Outcome
 from pytest_k8sha.faults.probes.polling import Poller
-from pytest_k8sha.faults.probes.read_anomalies import Read, as_bits
-from pytest_k8sha.faults.probes.stores import TIMEOUT, SqlRefused
-from pytest_k8sha.faults.probes.writes import Outcome
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.databases.engine import Endpoint, Session
     from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
-    from pytest_k8sha.faults.probes.ledger import Ledger
+    from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
 
 INTERVAL = 0.25
 """Seconds between two rounds of requests of a client."""

@@ -26,17 +26,21 @@ from pytest_k8sha.disaster_recovery.databases.clients import (
 from pytest_k8sha.disaster_recovery.databases.endpoints import endpoints_of
 from pytest_k8sha.disaster_recovery.databases.operators import await_primary, primary_of, read_table
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
+from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
+from pytest_k8sha.faults.probes.data_loss.read_anomalies import History, Read, as_bits
+from pytest_k8sha.faults.probes.data_loss.split_brain import (
+    AcknowledgedWrite,
+    find_split_brain,
+    taken,
+)
+from pytest_k8sha.faults.probes.data_loss.writes import Attempt, Outcome, Record
 from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.faults.probes.ledger import Ledger
 from pytest_k8sha.faults.probes.measurement import Measurement
-from pytest_k8sha.faults.probes.read_anomalies import History, Read, as_bits
-from pytest_k8sha.faults.probes.split_brain import AcknowledgedWrite, find_split_brain, taken
-from pytest_k8sha.faults.probes.writes import Attempt, Outcome, Record
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.databases.engine import Endpoint
     from pytest_k8sha.disaster_recovery.databases.operators import Connection, Database
-    from pytest_k8sha.faults.probes.loss import Loss
+    from pytest_k8sha.faults.probes.data_loss.loss import Loss
 
 RATE = 4.0
 """Writes per second to each member."""

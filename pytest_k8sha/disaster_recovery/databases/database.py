@@ -11,7 +11,7 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
-    from pytest_k8sha.faults.probes.writes import Outcome, Record
+    from pytest_k8sha.faults.probes.data_loss.writes import Outcome, Record
 
 ELECTION_TIMEOUT = 10.0
 """Seconds to wait for a single primary before the writes are read back."""

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.dependencies.settings import config_map_names
-from pytest_k8sha.clusters.kube.objects import labels_of, name_of
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.disaster_recovery.databases.engine import Endpoint
 from pytest_k8sha.disaster_recovery.databases.services import (
     READ,

@@ -15,7 +15,7 @@ from pytest_k8sha.core.registry import ExtensionPoint
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.faults.probes.writes import Record
+    from pytest_k8sha.faults.probes.data_loss.writes import Record
 
 _LOGIN = Path(__file__).with_name("login.sh").read_text()
 
@@ -155,9 +155,9 @@ class Replication:
 class Session(Protocol):
     """A client session with one server. It connects on first use and after an error. One thread uses it at a time.
 
-    Every method raises `pytest_k8sha.faults.probes.stores.SqlRefused` if it certainly changed nothing, which includes a
-    failed connection, and another `K8shaError` if the result is unknown. A table is whatever holds a list of records.
-    Its name has only lower-case letters, digits and underscores.
+    Every method raises `pytest_k8sha.faults.probes.data_loss.stores.SqlRefused` if it certainly changed nothing, which
+    includes a failed connection, and another `K8shaError` if the result is unknown. A table is whatever holds a list of
+    records. Its name has only lower-case letters, digits and underscores.
 
     A session may also have ``numbers(table)``, which returns only the numbers of the records, with the server's default
     consistency. The experiments call it several times a second, and otherwise `read`.

@@ -12,9 +12,9 @@ from dataclasses import dataclass, field, replace
 from operator import not_
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import is_serving
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.kubernetes.objects import is_serving
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import eventually, parallel_map, wait_at_most
 from pytest_k8sha.disaster_recovery.databases import faults
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.databases.engine import Replication
     from pytest_k8sha.disaster_recovery.databases.operators import Database
     from pytest_k8sha.faults.chaos.spec import ExperimentSpec
-    from pytest_k8sha.faults.probes.split_brain import AcknowledgedWrite
+    from pytest_k8sha.faults.probes.data_loss.split_brain import AcknowledgedWrite
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
 
 REJOIN_TIMEOUT = 180.0

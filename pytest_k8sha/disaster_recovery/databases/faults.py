@@ -13,7 +13,7 @@ from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
 from pytest_k8sha.faults.chaos.faults import pod_fault_spec
 from pytest_k8sha.faults.chaos.preflight import runs
 from pytest_k8sha.faults.chaos.spec import ExperimentSpec, OtherSide
-from pytest_k8sha.rules.workloads.node_roles import is_control_plane
+from pytest_k8sha.rules.workloads.cluster_nodes.node_roles import is_control_plane
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

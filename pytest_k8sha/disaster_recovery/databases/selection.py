@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import group_of, is_serving, labels_of, name_of, owner_of
 from pytest_k8sha.clusters.verbs.pods import pods_of
 from pytest_k8sha.clusters.verbs.verbs import START
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.kubernetes.objects import group_of, is_serving, labels_of, name_of, owner_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.databases.operators import engines

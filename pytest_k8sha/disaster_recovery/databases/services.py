@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import (
+from pytest_k8sha.core.kubernetes.objects import (
     annotations_of,
     controller,
     labels_of,

@@ -8,12 +8,12 @@ from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters import undo
+from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.disaster_recovery.databases import discovery
 from pytest_k8sha.disaster_recovery.databases.database import await_primary, primary_of
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
-from pytest_k8sha.faults.probes.writes import Outcome, Record
+from pytest_k8sha.faults.probes.data_loss.writes import Outcome, Record
 from pytest_k8sha.faults.service_tests.writes.store import ClusterStore, StoreUnavailable
 
 if TYPE_CHECKING:

@@ -26,8 +26,8 @@ from pydantic import (
 
 from pytest_k8sha.clusters.expectations import address
 from pytest_k8sha.clusters.kube.manifests import fill
-from pytest_k8sha.core import http_request
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.network import http_request
 from pytest_k8sha.core.plan_file import Part, Seconds
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.yaml_io.models import load as typed

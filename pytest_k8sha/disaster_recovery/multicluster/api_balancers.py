@@ -8,7 +8,7 @@ from typing import Annotated
 from pydantic import Field, field_validator
 
 from pytest_k8sha.core.add_ons import VirtualAddressSystem
-from pytest_k8sha.core.addresses import join_host_port
+from pytest_k8sha.core.network.addresses import join_host_port
 from pytest_k8sha.core.plan_file import Part
 from pytest_k8sha.core.registry import ExtensionPoint
 

@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.identity import DuplicateCluster
 from pytest_k8sha.clusters.identity import duplicates as duplicate_names
 from pytest_k8sha.clusters.kube.normalize import built_in, differences, normal, skipped
-from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.add_ons import DriftRule
 from pytest_k8sha.core.errors import (
     ApiError,
@@ -26,10 +25,11 @@ from pytest_k8sha.core.errors import (
     RequestError,
     UsageError,
 )
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import at_once
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
-from pytest_k8sha.rules.workloads.route_apis import ROUTE_APIS
+from pytest_k8sha.rules.workloads.networking.route_apis import ROUTE_APIS
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

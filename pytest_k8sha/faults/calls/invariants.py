@@ -10,8 +10,8 @@ from functools import partial
 from typing import Any
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.answers import YesOrNo
-from pytest_k8sha.core.condition_source import expression
+from pytest_k8sha.core.assertions.answers import YesOrNo
+from pytest_k8sha.core.assertions.condition_source import expression
 from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.core.text import one_line
 

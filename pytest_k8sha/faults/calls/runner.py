@@ -8,9 +8,9 @@ from dataclasses import dataclass, field
 from functools import cache
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import is_ready, name_of
 from pytest_k8sha.clusters.verbs.verbs import START
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.kubernetes.objects import is_ready, name_of
 from pytest_k8sha.faults.calls.invariants import Invariants
 from pytest_k8sha.faults.calls.runs import Faults, NotReady, Run
 from pytest_k8sha.faults.chaos.faults import pod_fault

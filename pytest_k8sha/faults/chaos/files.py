@@ -12,8 +12,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.errors import FileProblem, FileProblems, UsageError
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.yaml_io.documents import Document, line_of, parse, parse_file
 from pytest_k8sha.core.yaml_io.encoding import text_of
 from pytest_k8sha.core.yaml_io.models import validate

@@ -9,8 +9,8 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters import undo
-from pytest_k8sha.clusters.undo_names import OUT_OF_SERVICE
+from pytest_k8sha.clusters.cleanup import undo
+from pytest_k8sha.clusters.cleanup.undo_names import OUT_OF_SERVICE
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:

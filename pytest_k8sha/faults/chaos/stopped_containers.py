@@ -11,11 +11,11 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters import undo
-from pytest_k8sha.clusters.kube.objects import container_statuses, name_of
-from pytest_k8sha.clusters.undo_names import STOPPED_CONTAINER
+from pytest_k8sha.clusters.cleanup import undo
+from pytest_k8sha.clusters.cleanup.undo_names import STOPPED_CONTAINER
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
+from pytest_k8sha.core.kubernetes.objects import container_statuses, name_of
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.outage import Fault
 

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.execute import execute
+from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated
 

@@ -7,10 +7,10 @@ from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from pytest_k8sha.clusters import helper_pods
-from pytest_k8sha.clusters.kube.objects import name_of
-from pytest_k8sha.clusters.kube.patches import merge
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
+from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.patches import merge
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.reason_code import skip_code
 from pytest_k8sha.faults.meshes.callers import CONTAINER, Caller, Reply, summary
@@ -23,7 +23,7 @@ from pytest_k8sha.faults.meshes.mesh import (
     installed,
 )
 from pytest_k8sha.faults.probes import traffic_thresholds
-from pytest_k8sha.rules.tenancy.network import probe_pods
+from pytest_k8sha.rules.tenancy.network.probing import probe_pods
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

@@ -27,7 +27,8 @@ after 60 s (``--request-timeout``), and must not make a later write look lost.""
 
 
 def access(cluster: Cluster) -> dict[str, Any]:
-    """Returns the connection settings for the probe's process (see `pytest_k8sha.faults.probes.apicalls.client_of`)."""
+    """Returns the connection settings for the probe's process (see
+    `pytest_k8sha.faults.probes.clients.apicalls.client_of`)."""
     run = {"id": cluster.run.id, "owner": cluster.run.owner, "expires": cluster.run.expires}
     kubeconfig = str(cluster.state.kubeconfig or "")
     context = cluster.state.context or ""

@@ -20,10 +20,11 @@ from itertools import pairwise
 from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
-from pytest_k8sha.core import clock, processes, temporary
+from pytest_k8sha.core import clock, temporary
 from pytest_k8sha.core.errors import Inconclusive, StartFailed, UsageError, WaitTimeout
 from pytest_k8sha.core.finding import ref_of
 from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.faults.probes import summary
 from pytest_k8sha.faults.probes.objective import FASTEST, Objective

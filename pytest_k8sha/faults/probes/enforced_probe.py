@@ -9,7 +9,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
-from pytest_k8sha.core import blocks, caller
+from pytest_k8sha.core.assertions import blocks, caller
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.probes import enforcement

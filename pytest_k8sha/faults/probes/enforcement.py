@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 
-from pytest_k8sha.core.blocks import ObjectiveMissed
+from pytest_k8sha.core.assertions.blocks import ObjectiveMissed
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.probes.interval import Interval

@@ -14,7 +14,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 
-from pytest_k8sha.core import blocks, clock
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.assertions import blocks
 from pytest_k8sha.faults.probes.outage import Fault
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames

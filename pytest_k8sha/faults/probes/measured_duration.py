@@ -12,7 +12,7 @@ from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.objective import Clause
 
 if TYPE_CHECKING:
-    from pytest_k8sha.faults.probes.transition import ObservedTransition
+    from pytest_k8sha.faults.probes.cluster_health.transition import ObservedTransition
     from pytest_k8sha.rules.judge import Judge
 
 
@@ -20,8 +20,8 @@ if TYPE_CHECKING:
 class MeasuredDuration:
     """The seconds from a ``fault`` until ``subject`` recovered, with the objective ``goal``.
 
-    ``figure`` names the objective, a row of `pytest_k8sha.suites.availability.control_plane_thresholds`; ``measure``
-    names the measurement in the check's result.
+    ``figure`` names the objective, a row of `pytest_k8sha.suites.availability.control_plane.control_plane_thresholds`;
+    ``measure`` names the measurement in the check's result.
     """
 
     subject: str

@@ -19,14 +19,14 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError, WaitTimeout
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.availability import Mark, Probe
+from pytest_k8sha.faults.probes.data_loss.writer import LedgerWriter, Writer
 from pytest_k8sha.faults.probes.interval import Interval, worst
 from pytest_k8sha.faults.probes.outage import Fault, Outage, span
-from pytest_k8sha.faults.probes.writer import LedgerWriter, Writer
 
 if TYPE_CHECKING:
-    from pytest_k8sha.faults.probes.ledger import Ledger
-    from pytest_k8sha.faults.probes.loss import Loss
-    from pytest_k8sha.faults.probes.writes import Record
+    from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
+    from pytest_k8sha.faults.probes.data_loss.loss import Loss
+    from pytest_k8sha.faults.probes.data_loss.writes import Record
 
 MIN_RECOVERY_WAIT = 10.0
 """The minimum seconds that `Measurement.await_steady` waits for each probe. A target that stays down must not use up

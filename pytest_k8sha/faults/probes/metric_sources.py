@@ -12,9 +12,9 @@ from urllib.parse import urlsplit
 
 from pydantic import Field, field_validator, model_validator
 
-from pytest_k8sha.core import http_request
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.core.http_auth import AuthSettings, HttpAuth
+from pytest_k8sha.core.network import http_request
+from pytest_k8sha.core.network.http_auth import AuthSettings, HttpAuth
 from pytest_k8sha.core.plan_file import Part
 from pytest_k8sha.core.registry import ExtensionPoint
 

@@ -6,8 +6,8 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import labels_of, value_at
 from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.rules.workloads.model import is_ready
 

@@ -19,15 +19,15 @@ from dataclasses import dataclass, field, fields
 from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from pytest_k8sha.clusters.kube.forward import Forward
-from pytest_k8sha.clusters.kube.objects import is_serving, name_of, value_at
+from pytest_k8sha.clusters.kube.streaming.forward import Forward
 from pytest_k8sha.clusters.verbs.port_forward import HOST, PortForward
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, ImpactRefused, Inconclusive, TransportError
+from pytest_k8sha.core.kubernetes.objects import is_serving, name_of, value_at
 from pytest_k8sha.faults.probes.node_ports import entrance
 from pytest_k8sha.faults.probes.sample import Outcome, Sample
 from pytest_k8sha.faults.probes.target import Target
-from pytest_k8sha.rules.workloads.service_frontends import PATH
+from pytest_k8sha.rules.workloads.networking.service_frontends import PATH
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ConnectionDisabled
-from pytest_k8sha.faults.probes.protocols import Result, failure
+from pytest_k8sha.faults.probes.clients.protocols import Result, failure
 from pytest_k8sha.faults.probes.sample import Outcome
 from pytest_k8sha.faults.probes.sender import asker
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from pytest_k8sha.core.errors import NotEvaluated, UsageError
 from pytest_k8sha.core.model import Impact, nonce
 from pytest_k8sha.faults.probes.api import access
-from pytest_k8sha.faults.probes.pod_requests import KINDS
+from pytest_k8sha.faults.probes.clients.pod_requests import KINDS
 from pytest_k8sha.faults.probes.target import NONCE, Target
 
 if TYPE_CHECKING:
@@ -117,7 +117,7 @@ class PodTarget(Target):
         """Yields once the pod's agent responds. Raises `UsageError` for a rate that would itself load the cluster, and
         `NotEvaluated` if the pod does not start."""
         from pytest_k8sha.rules.tenancy import escape_pods
-        from pytest_k8sha.rules.tenancy.network import probe_pods
+        from pytest_k8sha.rules.tenancy.network.probing import probe_pods
 
         cluster = self.cluster
         if rate > FASTEST:

@@ -24,9 +24,10 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Protocol
 
-from pytest_k8sha.core import clock, descriptors, processes
-from pytest_k8sha.faults.probes.keepalive import Held
-from pytest_k8sha.faults.probes.protocols import Names, Port, Result, Web, failure
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.runtime import descriptors, processes
+from pytest_k8sha.faults.probes.clients.keepalive import Held
+from pytest_k8sha.faults.probes.clients.protocols import Names, Port, Result, Web, failure
 from pytest_k8sha.faults.probes.sample import Outcome
 
 OWNER_GONE = "owner gone"
@@ -69,12 +70,12 @@ def asker(order: Mapping[str, Any]) -> Asker:
     }
     if order["kind"] == "api":
         # Here, since it imports the Kubernetes client.
-        from pytest_k8sha.faults.probes.apicalls import Calls
+        from pytest_k8sha.faults.probes.clients.apicalls import Calls
 
         return Calls(order)
 
     if order["kind"] == "pod":
-        from pytest_k8sha.faults.probes.pod_client import PodProbeClient  # as above
+        from pytest_k8sha.faults.probes.clients.pod_client import PodProbeClient  # as above
 
         return PodProbeClient(order)
     if order.get("standby"):
@@ -83,7 +84,7 @@ def asker(order: Mapping[str, Any]) -> Asker:
         return Held(order)
 
     if order["kind"] in {"grpc", "grpcs"}:
-        from pytest_k8sha.faults.probes.grpc_client import GrpcClient  # it imports hpack
+        from pytest_k8sha.faults.probes.clients.grpc_client import GrpcClient  # it imports hpack
 
         return GrpcClient(order)
     return kinds[order["kind"]](order)

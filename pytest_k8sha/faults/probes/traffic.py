@@ -22,7 +22,12 @@ from pytest_k8sha.faults.probes.objective import Objective
 from pytest_k8sha.faults.probes.outage import Fault
 from pytest_k8sha.faults.probes.sample import Outcome
 from pytest_k8sha.faults.probes.target import Target
-from pytest_k8sha.rules.workloads.service_frontends import PATH, RATE, TIMEOUT, ServiceFrontend
+from pytest_k8sha.rules.workloads.networking.service_frontends import (
+    PATH,
+    RATE,
+    TIMEOUT,
+    ServiceFrontend,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

@@ -8,8 +8,6 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import is_serving
-from pytest_k8sha.clusters.kube.quantity import parse
 from pytest_k8sha.clusters.verbs.pods import pods_of
 from pytest_k8sha.clusters.verbs.verbs import START
 from pytest_k8sha.core import clock
@@ -18,6 +16,8 @@ from pytest_k8sha.core.errors import (
     K8shaError,
     WaitFailed,
 )
+from pytest_k8sha.core.kubernetes.objects import is_serving
+from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.faults.chaos.faults import node_fault, pod_fault
@@ -29,10 +29,10 @@ from pytest_k8sha.faults.service_tests.lost_cluster import frozen
 from pytest_k8sha.faults.service_tests.lost_pod import LostPodEngine
 from pytest_k8sha.faults.service_tests.service_route import await_termination
 from pytest_k8sha.rules.tenancy import escape_pods
-from pytest_k8sha.rules.tenancy.cpu_usage import Meter, meter
-from pytest_k8sha.rules.tenancy.network import probe_pods
+from pytest_k8sha.rules.tenancy.network.probing import probe_pods
+from pytest_k8sha.rules.tenancy.resource_usage.cpu_usage import Meter, meter
+from pytest_k8sha.rules.workloads.cluster_nodes.node_roles import is_control_plane
 from pytest_k8sha.rules.workloads.model import ZONE, is_terminated
-from pytest_k8sha.rules.workloads.node_roles import is_control_plane
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -50,7 +50,8 @@ LEAST_FLOOD = 0.1
 
 @dataclass
 class WorkloadFaults:
-    """See `pytest_k8sha.clusters.fault_blocks.FaultBlocks`. The nodes at which ``traffic`` enters are spared."""
+    """See `pytest_k8sha.clusters.methods.fault_blocks.FaultBlocks`. The nodes at which ``traffic`` enters are
+    spared."""
 
     cluster: Cluster
     traffic: Sequence[Traffic]

@@ -12,13 +12,13 @@ from pytest_k8sha.clusters.kube.protobuf import varint
 from pytest_k8sha.core.errors import WaitTimeout
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes import one_shot
-from pytest_k8sha.faults.probes.grpc_client import status_of
+from pytest_k8sha.faults.probes.clients.grpc_client import status_of
 from pytest_k8sha.faults.probes.sample import Outcome
 from pytest_k8sha.faults.probes.target import HEALTH_CHECK, Target
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.faults.probes.protocols import Result
+    from pytest_k8sha.faults.probes.clients.protocols import Result
 
 _GRPC_SCHEMES = {"http": "grpc", "https": "grpcs"}
 _SERVICE_TAG = b"\x0a"

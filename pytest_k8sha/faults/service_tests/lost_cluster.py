@@ -6,14 +6,14 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import is_ready, name_of
 from pytest_k8sha.clusters.providers.base import SupportsFreezeNodes
 from pytest_k8sha.clusters.verbs.verbs import START
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, TransportError, UsageError
+from pytest_k8sha.core.kubernetes.objects import is_ready, name_of
 from pytest_k8sha.core.wait import await_no_problem, eventually, parallel_map
 from pytest_k8sha.faults.chaos.lock import ClusterLock
-from pytest_k8sha.faults.probes.control_plane import age, server_time
+from pytest_k8sha.faults.probes.cluster_health.control_plane import age, server_time
 from pytest_k8sha.faults.probes.fault_events import FaultEvent, announced
 
 if TYPE_CHECKING:

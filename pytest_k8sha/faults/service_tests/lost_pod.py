@@ -9,9 +9,9 @@ from __future__ import annotations
 from contextlib import ExitStack, suppress
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters import undo
-from pytest_k8sha.clusters.kube.objects import container_statuses, is_serving
+from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.core.errors import ProgramFailed
+from pytest_k8sha.core.kubernetes.objects import container_statuses, is_serving
 from pytest_k8sha.faults.chaos.engine import Observation, Plan
 from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
 

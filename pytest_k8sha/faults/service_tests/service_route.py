@@ -9,12 +9,12 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.normalize import built_in, group_of
-from pytest_k8sha.clusters.kube.objects import is_serving
-from pytest_k8sha.clusters.kube.selectors import covers
 from pytest_k8sha.clusters.verbs.pods import pods_of
 from pytest_k8sha.clusters.verbs.port_forward import HOST, PortForward
 from pytest_k8sha.clusters.verbs.verbs import START
 from pytest_k8sha.core.errors import ClusterLost, Inconclusive, K8shaError, UsageError, WaitFailed
+from pytest_k8sha.core.kubernetes.objects import is_serving
+from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.node_ports import (
@@ -25,8 +25,8 @@ from pytest_k8sha.faults.probes.node_ports import (
     temporary_service,
 )
 from pytest_k8sha.faults.probes.node_tunnel import is_reachable, tunnel_connector
+from pytest_k8sha.rules.workloads.cluster_nodes.node_roles import is_control_plane
 from pytest_k8sha.rules.workloads.inventory import KINDS
-from pytest_k8sha.rules.workloads.node_roles import is_control_plane
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

@@ -8,11 +8,11 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import container_statuses
 from pytest_k8sha.clusters.verbs.pods import pods_of
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.blocks import ObjectiveMissed
+from pytest_k8sha.core.assertions.blocks import ObjectiveMissed
 from pytest_k8sha.core.errors import Inconclusive, UsageError, WaitTimeout
+from pytest_k8sha.core.kubernetes.objects import container_statuses
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.availability import SETTLE, Probe
 from pytest_k8sha.faults.probes.fault_events import observing
@@ -26,12 +26,12 @@ from pytest_k8sha.faults.service_tests import grpc_detection
 from pytest_k8sha.faults.service_tests.service_route import ServiceRoute, await_termination
 from pytest_k8sha.faults.service_tests.traffic_result import TrafficResult
 from pytest_k8sha.faults.service_tests.users import MeasuredUsers
-from pytest_k8sha.rules.workloads.service_frontends import PATH
+from pytest_k8sha.rules.workloads.networking.service_frontends import PATH
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.clusters.resilience_verbs import TrafficSpec
+    from pytest_k8sha.clusters.methods.resilience_verbs import TrafficSpec
     from pytest_k8sha.rules.judge import Judge
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from itertools import groupby
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core import blocks
+from pytest_k8sha.core.assertions import blocks
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.faults.probes import enforcement
 from pytest_k8sha.faults.probes.summary import WINDOWS_KEPT, fault_data, summary

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core import caller
+from pytest_k8sha.core.assertions import caller
 from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.faults.probes.enforcement import NO_FAULT, describe_requests
 from pytest_k8sha.faults.probes.outage import LEAST, MISSED_ALLOWED, STEADY_SECONDS, Outage
@@ -18,7 +18,7 @@ __tracebackhide__ = True  # pytest shows the test's line, not this module's fram
 
 
 class MeasuredUsers:
-    """See `pytest_k8sha.clusters.resilience_verbs.Users`."""
+    """See `pytest_k8sha.clusters.methods.resilience_verbs.Users`."""
 
     def __init__(self, subject: str, rate: float) -> None:
         self._subject = subject

@@ -16,7 +16,7 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.reports.dependencies.text import strongest_need
 from pytest_k8sha.reports.merge import merge_files
-from pytest_k8sha.reports.owners import Owners
+from pytest_k8sha.reports.ownership.owners import Owners
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.edges import Edge

@@ -12,13 +12,13 @@ from itertools import groupby, islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
-from pytest_k8sha.core import garbage_collection
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.runtime import garbage_collection
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.disaster_recovery.continuity.history import is_test_cluster
 from pytest_k8sha.disaster_recovery.continuity.period import Period
-from pytest_k8sha.reports import prerequisites, threshold
+from pytest_k8sha.reports import threshold
 from pytest_k8sha.reports.evidence.night_coverage import Category, category
 from pytest_k8sha.reports.evidence.night_exceptions import AppliedException, ExceptionLog
 from pytest_k8sha.reports.fields import moment
@@ -26,6 +26,7 @@ from pytest_k8sha.reports.history.suggestions import as_problems
 from pytest_k8sha.reports.history.tracker import Case, Tracker
 from pytest_k8sha.reports.merge import merge
 from pytest_k8sha.reports.model import Digest, severity_rank
+from pytest_k8sha.reports.not_checked import prerequisites
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import ReportModel, Totals

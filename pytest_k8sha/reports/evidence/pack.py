@@ -14,11 +14,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha import __version__, reports
-from pytest_k8sha.core import clock, http_request
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.reports import controls, copies, html, labels, pdf
+from pytest_k8sha.core.network import http_request
+from pytest_k8sha.reports import controls, copies, html, labels
 from pytest_k8sha.reports import drill as drill_report
 from pytest_k8sha.reports.evidence import archive, oscal, sources, timestamp
+from pytest_k8sha.reports.formats import pdf
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult

@@ -10,12 +10,14 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.redact import Redactor
 from pytest_k8sha.disaster_recovery.continuity import history
-from pytest_k8sha.reports import drill_changes, html, pdf
+from pytest_k8sha.reports import html
+from pytest_k8sha.reports.comparison import drill_changes
 from pytest_k8sha.reports.continuity import objective_text, unbroken_dates
 from pytest_k8sha.reports.drill import DrillReport
 from pytest_k8sha.reports.evidence import irregularities
 from pytest_k8sha.reports.evidence.pack import Pack, sign_and_write
 from pytest_k8sha.reports.evidence.period_files import PeriodFiles
+from pytest_k8sha.reports.formats import pdf
 from pytest_k8sha.reports.labels import plural
 
 if TYPE_CHECKING:

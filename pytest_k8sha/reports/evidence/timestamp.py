@@ -17,9 +17,10 @@ from rfc3161_client import (
     decode_timestamp_response,
 )
 
-from pytest_k8sha.clusters.kube.proxies import proxy_of
-from pytest_k8sha.core import http_request, limits
+from pytest_k8sha.clusters.kube.transport.proxies import proxy_of
+from pytest_k8sha.core import limits
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.core.network import http_request
 
 if TYPE_CHECKING:
     from datetime import datetime

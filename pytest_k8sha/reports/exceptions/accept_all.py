@@ -19,7 +19,7 @@ from pytest_k8sha.reports.exceptions.rules import (
     rule_for_subjects,
 )
 from pytest_k8sha.reports.findings import all_inconclusive_subjects, index
-from pytest_k8sha.reports.missing_rights import missing_right, open_question
+from pytest_k8sha.reports.not_checked.missing_rights import missing_right, open_question
 from pytest_k8sha.reports.problems import Problem, problems
 from pytest_k8sha.rules.judge import CONTROL
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.reports import narrowing
+from pytest_k8sha.reports.comparison import narrowing
 from pytest_k8sha.reports.findings import (
     INCONCLUSIVE,
     Offender,

@@ -25,7 +25,8 @@ from pydantic import (
 
 from pytest_k8sha.core.plan_file import Date, Part
 from pytest_k8sha.core.yaml_io import models
-from pytest_k8sha.reports import chart_versions, connections, legacy_findings, narrowing
+from pytest_k8sha.reports import chart_versions, connections, legacy_findings
+from pytest_k8sha.reports.comparison import narrowing
 from pytest_k8sha.reports.findings import (
     INCONCLUSIVE,
     Offender,

@@ -5,16 +5,17 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.reports import chart_versions, exposure
-from pytest_k8sha.reports.coverage import Coverage
+from pytest_k8sha.reports import chart_versions
+from pytest_k8sha.reports.comparison.coverage import Coverage
 from pytest_k8sha.reports.exceptions.rules import Rule, legacy_patterns
 from pytest_k8sha.reports.findings import (
     foreign_clusters,
     of_result,
     stable,
 )
+from pytest_k8sha.reports.ownership import exposure
+from pytest_k8sha.reports.ownership.teams import may_hide
 from pytest_k8sha.reports.problems.cause_table import cause_table
-from pytest_k8sha.reports.teams import may_hide
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import ReportModel

@@ -11,12 +11,12 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.reports import copies
-from pytest_k8sha.reports.coverage import Workloads
+from pytest_k8sha.reports.comparison.coverage import Workloads
 from pytest_k8sha.reports.fault_table import commands, drills, trials
 from pytest_k8sha.reports.fault_table.evidence import FAULTS, Evidence, Ref, identity
 from pytest_k8sha.reports.fields import moment
 from pytest_k8sha.reports.labels import plural
-from pytest_k8sha.reports.owners import Owners
+from pytest_k8sha.reports.ownership.owners import Owners
 
 if TYPE_CHECKING:
     from datetime import datetime

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports import legacy_findings
-from pytest_k8sha.reports.coverage import WORKLOAD_KINDS, all_kept
+from pytest_k8sha.reports.comparison.coverage import WORKLOAD_KINDS, all_kept
 from pytest_k8sha.reports.fault_table.evidence import Evidence, Ref, limits
 from pytest_k8sha.reports.fields import moment
 

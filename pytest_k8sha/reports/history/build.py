@@ -12,7 +12,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError, UsageError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.disaster_recovery.continuity import drill_record
-from pytest_k8sha.reports import copies, exposure
+from pytest_k8sha.reports import copies
 from pytest_k8sha.reports.exceptions import Rule, covering, covering_its_cause
 from pytest_k8sha.reports.fault_table.table import Collector
 from pytest_k8sha.reports.history.model import DAY, Expiry, History, Point
@@ -20,8 +20,9 @@ from pytest_k8sha.reports.history.reevaluation import COPY_OF
 from pytest_k8sha.reports.history.suggestions import as_problems
 from pytest_k8sha.reports.history.tracker import Case, Night, Tracker
 from pytest_k8sha.reports.model import ReportModel, Selection, severity_rank
-from pytest_k8sha.reports.owners import Owners
-from pytest_k8sha.reports.teams import narrow
+from pytest_k8sha.reports.ownership import exposure
+from pytest_k8sha.reports.ownership.owners import Owners
+from pytest_k8sha.reports.ownership.teams import narrow
 
 if TYPE_CHECKING:
     from datetime import date, datetime

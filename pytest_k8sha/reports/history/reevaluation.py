@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports import copies
-from pytest_k8sha.reports.compare import Key, by_key
-from pytest_k8sha.reports.coverage import (
+from pytest_k8sha.reports.comparison.compare import Key, by_key
+from pytest_k8sha.reports.comparison.coverage import (
     WORKLOAD_KINDS,
     Coverage,
     Workloads,

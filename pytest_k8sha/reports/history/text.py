@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.reports.labels import listed, plural
-from pytest_k8sha.reports.owners import UNKNOWN
+from pytest_k8sha.reports.ownership.owners import UNKNOWN
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.history.model import Expiry, FixTimes, History

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Literal
 
-from pytest_k8sha.reports.compare import Key, continued
+from pytest_k8sha.reports.comparison.compare import Key, continued
 from pytest_k8sha.reports.fault_table.trials import TRIALS
 from pytest_k8sha.reports.fields import moment
 from pytest_k8sha.reports.findings import Offender, foreign_clusters, index
@@ -20,7 +20,7 @@ from pytest_k8sha.reports.model import ReportModel, severity_rank
 from pytest_k8sha.reports.problems import Problem, problems, symptoms
 
 if TYPE_CHECKING:
-    from pytest_k8sha.reports.coverage import Coverage
+    from pytest_k8sha.reports.comparison.coverage import Coverage
 
 State = Literal["open", "worse", "absorbed", "not evaluated", "fixed", "deleted"]
 

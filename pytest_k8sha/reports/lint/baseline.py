@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.reports import legacy_findings, narrowing
+from pytest_k8sha.reports import legacy_findings
+from pytest_k8sha.reports.comparison import narrowing
 from pytest_k8sha.rules.lint.engine import source
 from pytest_k8sha.rules.lint.engine.finding import without_indexes
 

@@ -13,7 +13,7 @@ from pytest_k8sha.reports.lint.problems import ranked
 from pytest_k8sha.reports.problems import Consequence, TodoItem
 from pytest_k8sha.reports.problems.cause_table import cause_table
 from pytest_k8sha.rules.lint.engine.output import remedy_line
-from pytest_k8sha.rules.lint.skipped import FIELDS_ONLY, NO_OBJECTS, NOT_A_MANIFEST, Skipped
+from pytest_k8sha.rules.lint.sources.skipped import FIELDS_ONLY, NO_OBJECTS, NOT_A_MANIFEST, Skipped
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.engine.finding import LintFinding

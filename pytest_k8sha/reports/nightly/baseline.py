@@ -13,10 +13,11 @@ from typing import TYPE_CHECKING, Annotated
 from pydantic import BaseModel, Field, ValidationError
 
 from pytest_k8sha.core.errors import EnvironmentFailure
-from pytest_k8sha.reports import copies, hidden_findings
-from pytest_k8sha.reports.compare import by_key, continued, coverage_of
+from pytest_k8sha.reports import copies
+from pytest_k8sha.reports.comparison import hidden_findings
+from pytest_k8sha.reports.comparison.compare import by_key, continued, coverage_of
+from pytest_k8sha.reports.comparison.hidden_findings import OpenFinding
 from pytest_k8sha.reports.findings import Offender, index, match, offenders
-from pytest_k8sha.reports.hidden_findings import OpenFinding
 from pytest_k8sha.reports.problems import Problem, problems, symptoms
 from pytest_k8sha.reports.threshold import is_open, unproved
 

@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.notifications.delivery import Notification
-from pytest_k8sha.reports import copies, hidden_findings, threshold
+from pytest_k8sha.reports import copies, threshold
+from pytest_k8sha.reports.comparison import hidden_findings
 from pytest_k8sha.reports.exceptions import accept_all
 from pytest_k8sha.reports.findings import (
     Offender,
@@ -18,10 +19,10 @@ from pytest_k8sha.reports.findings import (
     of_result,
 )
 from pytest_k8sha.reports.labels import listed, plural
-from pytest_k8sha.reports.missing_rights import missing_right, open_question
 from pytest_k8sha.reports.model import SEVERITIES
 from pytest_k8sha.reports.nightly import forecasts
 from pytest_k8sha.reports.nightly.baseline import problem_ids
+from pytest_k8sha.reports.not_checked.missing_rights import missing_right, open_question
 from pytest_k8sha.reports.problems import Problem, TodoItem, problems, todo_list
 from pytest_k8sha.reports.screen import Part, cut, fit, listing, rows
 from pytest_k8sha.reports.terminal import Overview, reference

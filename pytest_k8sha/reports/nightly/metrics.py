@@ -12,16 +12,17 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import unquote, urlsplit
 
-from pytest_k8sha.clusters.kube.proxies import proxy_of
-from pytest_k8sha.core import clock, files, http_request
+from pytest_k8sha.clusters.kube.transport.proxies import proxy_of
+from pytest_k8sha.core import clock, files
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.network import http_request
 from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
 from pytest_k8sha.reports.findings import Offender, offenders
 from pytest_k8sha.reports.model import SEVERITIES, severity_rank
-from pytest_k8sha.reports.owners import UNKNOWN
+from pytest_k8sha.reports.ownership.owners import UNKNOWN
+from pytest_k8sha.reports.ownership.teams import team_names
 from pytest_k8sha.reports.problems import problems
-from pytest_k8sha.reports.teams import team_names
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.nightly.outcome import Outcome

@@ -12,16 +12,19 @@ from typing import TYPE_CHECKING
 from pytest_k8sha import reports
 from pytest_k8sha.core import temporary
 from pytest_k8sha.core.model import PLATFORM
-from pytest_k8sha.reports import exports, exposure, hidden_findings, threshold
+from pytest_k8sha.reports import threshold
+from pytest_k8sha.reports.comparison import hidden_findings
 from pytest_k8sha.reports.exceptions import Exceptions, Rule, apply
 from pytest_k8sha.reports.findings import Offender, offenders
+from pytest_k8sha.reports.formats import exports
 from pytest_k8sha.reports.model import ReportModel, Selection, severity_rank
 from pytest_k8sha.reports.nightly.baseline import Baseline, Changes, changes
+from pytest_k8sha.reports.ownership import exposure
+from pytest_k8sha.reports.ownership.teams import narrow, select, team_names
 from pytest_k8sha.reports.problems import Problem, problems
-from pytest_k8sha.reports.teams import narrow, select, team_names
 
 if TYPE_CHECKING:
-    from pytest_k8sha.reports.hidden_findings import OpenFinding
+    from pytest_k8sha.reports.comparison.hidden_findings import OpenFinding
     from pytest_k8sha.reports.nightly.night import Night
 
 

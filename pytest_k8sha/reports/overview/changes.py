@@ -20,7 +20,7 @@ def changes(model: ReportModel, earlier: ReportModel | None) -> Iterator[Part]:
     if earlier is None:
         return
 
-    from pytest_k8sha.reports.compare import compare
+    from pytest_k8sha.reports.comparison.compare import compare
 
     comparison = compare(model, earlier)
     new = comparison.findings_new

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.reports import fix_text
-from pytest_k8sha.reports.fix_plan import Target, can_be_printed
+from pytest_k8sha.reports.fixes import fix_text
+from pytest_k8sha.reports.fixes.fix_plan import Target, can_be_printed
 from pytest_k8sha.reports.labels import listed
 from pytest_k8sha.reports.overview import releases
 from pytest_k8sha.reports.overview.priorities import ENTRY, ESSENTIAL, EXPLANATION, EXTRA

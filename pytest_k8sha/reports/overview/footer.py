@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.reports import gaps, prerequisites
 from pytest_k8sha.reports.labels import plural
+from pytest_k8sha.reports.not_checked import gaps, prerequisites
 from pytest_k8sha.reports.screen import cut, rows
 
 if TYPE_CHECKING:

@@ -8,9 +8,10 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.reason_code import ReasonCode
-from pytest_k8sha.reports import copies, gaps, missing_rights, summary
+from pytest_k8sha.reports import copies, summary
 from pytest_k8sha.reports.dependencies import unobserved
 from pytest_k8sha.reports.labels import listed, plural
+from pytest_k8sha.reports.not_checked import gaps, missing_rights
 from pytest_k8sha.reports.overview import releases
 from pytest_k8sha.reports.overview.priorities import ESSENTIAL, EXPLANATION, EXTRA, status
 from pytest_k8sha.reports.screen import Part, cut, first_sentences, wrap

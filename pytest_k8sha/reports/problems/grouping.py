@@ -14,14 +14,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
-from pytest_k8sha.core import garbage_collection
 from pytest_k8sha.core.combined_fix import combine
 from pytest_k8sha.core.model import ObjectRef, Verdict
+from pytest_k8sha.core.runtime import garbage_collection
 from pytest_k8sha.core.text import one_line
 from pytest_k8sha.reports import legacy_findings, searches
 from pytest_k8sha.reports.findings import Offender, identify
 from pytest_k8sha.reports.model import ReportModel, severity_rank
-from pytest_k8sha.reports.owners import namespace_of_ref
+from pytest_k8sha.reports.ownership.owners import namespace_of_ref
 from pytest_k8sha.reports.problems import joining
 from pytest_k8sha.reports.problems.cause_table import (
     FALLBACK_PREFIX,

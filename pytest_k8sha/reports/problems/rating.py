@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import PLATFORM, Purpose, Severity, Verdict
 from pytest_k8sha.reports.model import RehearsedPatch, ReportModel, severity_rank
-from pytest_k8sha.reports.owners import APPLIED_FACT, Owners
+from pytest_k8sha.reports.ownership.owners import APPLIED_FACT, Owners
 from pytest_k8sha.reports.problems.evidence import Evidence, has_consequence, is_harmless
 from pytest_k8sha.reports.problems.model import Consequence, Problem
 

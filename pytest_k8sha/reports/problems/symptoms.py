@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.reports import narrowing
+from pytest_k8sha.reports.comparison import narrowing
 from pytest_k8sha.reports.model import severity_rank
 from pytest_k8sha.reports.problems import joining
 from pytest_k8sha.reports.problems.cause_table import Cause, cause_table

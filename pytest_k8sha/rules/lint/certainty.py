@@ -14,8 +14,8 @@ from pytest_k8sha.rules.lint.relations.paths import Field, find
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.engine.finding import LintFinding
-    from pytest_k8sha.rules.lint.manifest import Manifest
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
+    from pytest_k8sha.rules.lint.sources.manifest import Manifest
 
 _EXCLUSIVE = {
     ("Service", "spec.ports[].nodePort"),

@@ -19,11 +19,12 @@ from typing import TYPE_CHECKING, Any
 
 import yaml
 
-from pytest_k8sha.clusters.kube import cron, quantity, selectors
+from pytest_k8sha.clusters.kube import cron
+from pytest_k8sha.core.kubernetes import quantity, selectors
 from pytest_k8sha.core.safety.redact import MASK
 from pytest_k8sha.rules.lint.engine.finding import LintFinding, Rule
 from pytest_k8sha.rules.lint.engine.structure import short, shown
-from pytest_k8sha.rules.lint.variables import PLACEHOLDER
+from pytest_k8sha.rules.lint.sources.variables import PLACEHOLDER
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node

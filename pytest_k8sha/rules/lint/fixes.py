@@ -11,8 +11,8 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.quantity import scaled
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.quantity import scaled
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.rules.lint import rules
 from pytest_k8sha.rules.lint.engine import source, text_edits
@@ -20,11 +20,11 @@ from pytest_k8sha.rules.lint.engine.finding import Edit, LintFinding
 from pytest_k8sha.rules.lint.engine.result import split
 from pytest_k8sha.rules.lint.engine.text_edits import replaced
 from pytest_k8sha.rules.lint.manifest_set import DEFAULT, ManifestSet
-from pytest_k8sha.rules.workloads.budget_arithmetic import counts
+from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import counts
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.rules.lint.manifest import Manifest
+    from pytest_k8sha.rules.lint.sources.manifest import Manifest
     from pytest_k8sha.rules.workloads.model import Object, Workload
 
 MAX_UNAVAILABLE = "spec.strategy.rollingUpdate.maxUnavailable"

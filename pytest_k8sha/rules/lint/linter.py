@@ -19,43 +19,34 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar
 
-from pytest_k8sha.core import garbage_collection
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.rules.lint import (
-    certainty,
-    config_files,
-    empty_selectors,
-    fixes,
-    objects,
-    origins,
-    refusals,
-    rule_runner,
-    rules,
-    skipped,
-    text_files,
-)
+from pytest_k8sha.core.runtime import garbage_collection
+from pytest_k8sha.rules.lint import certainty, fixes, rule_runner, rules
 from pytest_k8sha.rules.lint.api_versions import class_of
-from pytest_k8sha.rules.lint.applied_sets import applied_sets
-from pytest_k8sha.rules.lint.chaos_linters import CHAOS_LINTERS
 from pytest_k8sha.rules.lint.engine.finding import LintFinding, Rule
 from pytest_k8sha.rules.lint.engine.result import LintResult, apart_by_comments, split
-from pytest_k8sha.rules.lint.system_rules import rules_for
+from pytest_k8sha.rules.lint.for_systems import config_files, text_files
+from pytest_k8sha.rules.lint.for_systems.chaos_linters import CHAOS_LINTERS
+from pytest_k8sha.rules.lint.for_systems.system_rules import rules_for
+from pytest_k8sha.rules.lint.manifest_rules import empty_selectors
+from pytest_k8sha.rules.lint.sources import objects, origins, refusals, skipped
+from pytest_k8sha.rules.lint.sources.applied_sets import applied_sets
+from pytest_k8sha.rules.lint.sources.unrendered import KIND, KUSTOMIZATIONS, text_of
+from pytest_k8sha.rules.lint.sources.variables import has_likely_placeholder
 from pytest_k8sha.rules.lint.tenants import definitions
-from pytest_k8sha.rules.lint.unrendered import KIND, KUSTOMIZATIONS, text_of
 from pytest_k8sha.rules.lint.validation import REFUSED
-from pytest_k8sha.rules.lint.variables import has_likely_placeholder
-from pytest_k8sha.rules.workloads import unresolved_addresses
+from pytest_k8sha.rules.workloads.networking import unresolved_addresses
 from pytest_k8sha.rules.workloads.purposes import purposes
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.errors import FileProblem
     from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.rules.lint.files import Text, Texts
-    from pytest_k8sha.rules.lint.manifest import Manifest
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
-    from pytest_k8sha.rules.lint.roots import Rendering
-    from pytest_k8sha.rules.lint.skipped import Skipped
+    from pytest_k8sha.rules.lint.sources.files import Text, Texts
+    from pytest_k8sha.rules.lint.sources.manifest import Manifest
+    from pytest_k8sha.rules.lint.sources.roots import Rendering
+    from pytest_k8sha.rules.lint.sources.skipped import Skipped
 
 NOTHING_EVALUATED = 5
 NO_INPUT = "no-input"

@@ -7,17 +7,17 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.selectors import required_labels
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.selectors import required_labels
 from pytest_k8sha.rules.lint import kinds
-from pytest_k8sha.rules.lint.custom_resources import (
+from pytest_k8sha.rules.lint.engine import structure
+from pytest_k8sha.rules.lint.engine.finding import Report
+from pytest_k8sha.rules.lint.for_systems.custom_resources import (
     MANIFEST_AUTOSCALERS,
     PASSIVE_RESOURCES,
     ManifestAutoscaler,
 )
-from pytest_k8sha.rules.lint.engine import structure
-from pytest_k8sha.rules.lint.engine.finding import Report
-from pytest_k8sha.rules.tenancy.access import Pair, Rule
+from pytest_k8sha.rules.tenancy.permissions.access import Pair, Rule
 from pytest_k8sha.rules.workloads.custom_kinds import (
     WORKLOAD_KINDS,
     WorkloadKind,
@@ -30,7 +30,7 @@ from pytest_k8sha.rules.workloads.workload import KINDS, has_template
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.graph import DependencyMap
-    from pytest_k8sha.rules.lint.manifest import Manifest
+    from pytest_k8sha.rules.lint.sources.manifest import Manifest
 
 DEFAULT = "default"
 

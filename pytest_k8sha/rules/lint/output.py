@@ -11,7 +11,7 @@ from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.lint import rules
 from pytest_k8sha.rules.lint.engine import output
 from pytest_k8sha.rules.lint.engine.sarif import sarif_notification
-from pytest_k8sha.rules.lint.skipped import FIELDS_ONLY, NO_RULE, Skipped
+from pytest_k8sha.rules.lint.sources.skipped import FIELDS_ONLY, NO_RULE, Skipped
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.engine.finding import LintFinding

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.rules.lint import objects, refusals, rule_runner
-from pytest_k8sha.rules.lint.config_files import CONFIG_FORMATS
+from pytest_k8sha.rules.lint import rule_runner
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, Declaration, declared_in
+from pytest_k8sha.rules.lint.for_systems.config_files import CONFIG_FORMATS
+from pytest_k8sha.rules.lint.for_systems.system_rules import LINT_RULES
+from pytest_k8sha.rules.lint.for_systems.text_files import TEXT_FORMATS, TextFormat
 from pytest_k8sha.rules.lint.relations import evaluation
-from pytest_k8sha.rules.lint.system_rules import LINT_RULES
-from pytest_k8sha.rules.lint.text_files import TEXT_FORMATS, TextFormat
+from pytest_k8sha.rules.lint.sources import objects, refusals
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.engine.finding import Rule

@@ -12,15 +12,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.lint import (
-    cluster_wide_policies,
-    duplicates,
-    new_pods,
-    text_files,
-    version_labels,
-)
 from pytest_k8sha.rules.lint.api_versions import class_of
-from pytest_k8sha.rules.lint.config_files import lint_config_map
 from pytest_k8sha.rules.lint.containers import (
     backups,
     container_spec,
@@ -35,17 +27,25 @@ from pytest_k8sha.rules.lint.containers import (
 from pytest_k8sha.rules.lint.containers.pods import Container, Pod, Scope
 from pytest_k8sha.rules.lint.declarations import declared_in
 from pytest_k8sha.rules.lint.engine.finding import LintFinding, Rule, source_of
-from pytest_k8sha.rules.lint.mistakes import IGNORED
+from pytest_k8sha.rules.lint.for_systems import text_files
+from pytest_k8sha.rules.lint.for_systems.config_files import lint_config_map
+from pytest_k8sha.rules.lint.for_systems.mistakes import IGNORED
+from pytest_k8sha.rules.lint.for_systems.system_rules import LintRules, catalogue
+from pytest_k8sha.rules.lint.manifest_rules import (
+    cluster_wide_policies,
+    duplicates,
+    new_pods,
+    version_labels,
+)
 from pytest_k8sha.rules.lint.relations import evaluation, schema
-from pytest_k8sha.rules.lint.system_rules import LintRules, catalogue
 from pytest_k8sha.rules.lint.tenants import definitions, limits, peers, roles
 from pytest_k8sha.rules.lint.whole_set import WholeSet
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.declarations import ObjectRule
-    from pytest_k8sha.rules.lint.manifest import Manifest
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
+    from pytest_k8sha.rules.lint.sources.manifest import Manifest
     from pytest_k8sha.rules.workloads.objects import Object
 
 _CONTAINER_MODULES = (

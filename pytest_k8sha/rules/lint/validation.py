@@ -14,14 +14,15 @@ from dataclasses import dataclass, field, replace
 from difflib import get_close_matches
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.lint import api_versions, constraints, kinds, resource_fields, secret_values
+from pytest_k8sha.rules.lint import api_versions, constraints, kinds, secret_values
 from pytest_k8sha.rules.lint.engine import structure
 from pytest_k8sha.rules.lint.engine.finding import LintFinding, Report, Rule
+from pytest_k8sha.rules.lint.for_systems import resource_fields
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node
     from pytest_k8sha.rules.lint.engine.shapes import Shape
-    from pytest_k8sha.rules.lint.manifest import Manifest
+    from pytest_k8sha.rules.lint.sources.manifest import Manifest
 
 REFUSED = Rule(
     "LNT-002",

@@ -6,9 +6,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import labels_of, name_of
-from pytest_k8sha.clusters.kube.selectors import selects, text
 from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
+from pytest_k8sha.core.kubernetes.selectors import selects, text
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:

@@ -9,8 +9,8 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import labels_of
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.objects import labels_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

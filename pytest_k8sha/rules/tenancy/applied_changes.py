@@ -6,9 +6,9 @@ import re
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters import helper_pods
-from pytest_k8sha.clusters.kube.objects import is_being_deleted, labels_of, name_of, value_at
 from pytest_k8sha.clusters.verbs.pods import pods_of
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, name_of, value_at
 from pytest_k8sha.core.model import LABEL_RUN
 from pytest_k8sha.core.wait import eventually
 

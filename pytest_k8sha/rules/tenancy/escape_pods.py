@@ -13,21 +13,21 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters import helper_pods, pod_ids
 from pytest_k8sha.clusters.helper_pods import create as create
-from pytest_k8sha.clusters.kube.execute import Executed, execute
-from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.clusters.kube.streaming.execute import Executed, execute
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.rules.tenancy import pod_variants
-from pytest_k8sha.rules.tenancy.network.agnhost import Agent
 from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
-from pytest_k8sha.rules.tenancy.network.probe_pods import (
+from pytest_k8sha.rules.tenancy.network.probing.agnhost import Agent
+from pytest_k8sha.rules.tenancy.network.probing.probe_pods import (
     ANSWERS,
     SECURITY,
     START_DEADLINE,
     cannot_start,
 )
-from pytest_k8sha.rules.tenancy.network.probe_pods import ensure_image as ensure_image
+from pytest_k8sha.rules.tenancy.network.probing.probe_pods import ensure_image as ensure_image
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Any, Protocol
 
-from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.core.add_ons import ExemptingAnnotation as ExemptingAnnotation
+from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:

@@ -16,9 +16,9 @@ from pydantic import BaseModel, ConfigDict, Field
 
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.normalize import built_in
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.clusters.spec import Expectations, PersonaOrder, TenantOrder
 from pytest_k8sha.core.errors import ApiError, FileProblem, FileProblems, UsageError
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.model import LABEL_RUN
 from pytest_k8sha.core.wait import await_no_problem
 from pytest_k8sha.core.yaml_io import SUFFIXES

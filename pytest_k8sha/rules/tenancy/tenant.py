@@ -6,16 +6,17 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Protocol
 
-from pytest_k8sha.clusters.kube.objects import name_of
-from pytest_k8sha.clusters.reach_spec import READY_TIMEOUT, ReachSpec
-from pytest_k8sha.core import caller
-from pytest_k8sha.core.answers import AccessResult, ReachResult
+from pytest_k8sha.clusters.methods.reach_spec import READY_TIMEOUT, ReachSpec
+from pytest_k8sha.core.assertions import caller
+from pytest_k8sha.core.assertions.answers import AccessResult, ReachResult
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
+from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import ObjectRef, nonce
-from pytest_k8sha.rules.tenancy import credentials, request_names
+from pytest_k8sha.rules.tenancy import credentials
+from pytest_k8sha.rules.tenancy.permissions import request_names
+from pytest_k8sha.rules.tenancy.permissions.request_names import AccessRequest
 from pytest_k8sha.rules.tenancy.promises import PROMISES
-from pytest_k8sha.rules.tenancy.request_names import AccessRequest
 
 if TYPE_CHECKING:
     from pydantic import BaseModel

@@ -6,9 +6,9 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.selectors import text
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.selectors import text
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import custom_kinds, remedies
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY

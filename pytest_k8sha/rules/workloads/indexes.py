@@ -8,9 +8,9 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from pytest_k8sha.clusters.kube.label_index import LabelIndex, SelectorIndex
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.label_index import LabelIndex, SelectorIndex
 from pytest_k8sha.rules.workloads.objects import Object, controller, labels_of, owner_of
 
 if TYPE_CHECKING:

@@ -7,7 +7,10 @@ from collections.abc import Callable, Mapping
 from functools import cached_property, wraps
 from typing import Any, TypeVar
 
-from pytest_k8sha.clusters.kube.objects import (
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes import limit_ranges
+from pytest_k8sha.core.kubernetes.objects import (
     controller,
     is_ready,
     is_serving,
@@ -15,12 +18,10 @@ from pytest_k8sha.clusters.kube.objects import (
     labels_of,
     value_at,
 )
-from pytest_k8sha.core.errors import ApiError
-from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.rules.workloads import limit_ranges, scale_to_zero, singletons
 from pytest_k8sha.rules.workloads.indexes import Contents, Indexes
 from pytest_k8sha.rules.workloads.objects import Object, age, budget_selects, newest, subject
 from pytest_k8sha.rules.workloads.results import require
+from pytest_k8sha.rules.workloads.scaling import scale_to_zero, singletons
 from pytest_k8sha.rules.workloads.scheduler.node_filters import NodeFilters
 from pytest_k8sha.rules.workloads.state import (
     OBSERVED,

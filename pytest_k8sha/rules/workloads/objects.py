@@ -1,4 +1,4 @@
-"""The accessors that workload rules use: those of `clusters.kube.objects`, and the age and name of an object."""
+"""The accessors that workload rules use: those of `core.kubernetes.objects`, and the age and name of an object."""
 
 from __future__ import annotations
 
@@ -6,7 +6,9 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Any
 
-from pytest_k8sha.clusters.kube.objects import (
+from pytest_k8sha.clusters.kube.resources import Object
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.kubernetes.objects import (
     annotations_of,
     controller,
     group_of,
@@ -17,9 +19,7 @@ from pytest_k8sha.clusters.kube.objects import (
     owner_of,
     value_at,
 )
-from pytest_k8sha.clusters.kube.resources import Object
-from pytest_k8sha.clusters.kube.selectors import selects
-from pytest_k8sha.core import clock
+from pytest_k8sha.core.kubernetes.selectors import selects
 
 __all__ = [
     "Object", "age", "annotations_of", "budget_selects", "controller", "display_name", "group_of", "is_ready",

@@ -8,7 +8,9 @@ from dataclasses import dataclass, field, replace
 from functools import cache
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from pytest_k8sha.clusters.kube.objects import (
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.objects import (
     annotations_of,
     group_of,
     is_terminated,
@@ -16,8 +18,6 @@ from pytest_k8sha.clusters.kube.objects import (
     owner_of,
     value_at,
 )
-from pytest_k8sha.core.errors import ApiError
-from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.workloads import custom_kinds, operators
 from pytest_k8sha.rules.workloads.objects import Object, newest
 from pytest_k8sha.rules.workloads.unmanaged_pods import NO_SERVICE, runs_to_completion

@@ -6,9 +6,9 @@ from contextlib import suppress
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import WaitTimeout
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:

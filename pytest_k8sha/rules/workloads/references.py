@@ -7,27 +7,23 @@ from dataclasses import replace
 from itertools import islice
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.selectors import text
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.selectors import text
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.workloads import (
-    remedies,
-    scale_to_zero,
-    shared_claims,
-    surge,
-    unmanaged_pods,
-)
-from pytest_k8sha.rules.workloads.autoscalers import WARM_UP, autoscalers
-from pytest_k8sha.rules.workloads.confinement import POD, confinement
+from pytest_k8sha.rules.workloads import remedies, unmanaged_pods
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
+from pytest_k8sha.rules.workloads.disruptions import surge
 from pytest_k8sha.rules.workloads.fixes import replicas as replica_fixes
 from pytest_k8sha.rules.workloads.fixes import services as service_fixes
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.manifests import Manifests, unknown_services
 from pytest_k8sha.rules.workloads.model import HOST, SINGLE_WORKER, Inventory, Object, Workload
+from pytest_k8sha.rules.workloads.networking.selector_targets import selectors
+from pytest_k8sha.rules.workloads.pod_placement.confinement import POD, confinement
 from pytest_k8sha.rules.workloads.results import require
+from pytest_k8sha.rules.workloads.scaling import scale_to_zero, shared_claims
+from pytest_k8sha.rules.workloads.scaling.autoscalers import WARM_UP, autoscalers
 from pytest_k8sha.rules.workloads.scheduler.topology import Topology
-from pytest_k8sha.rules.workloads.selector_targets import selectors
 from pytest_k8sha.rules.workloads.state import is_database, program_of
 
 if TYPE_CHECKING:

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube import selectors
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes import selectors
 from pytest_k8sha.core.wait import wait_at_most
-from pytest_k8sha.rules.workloads.budget_arithmetic import selected_replicas
+from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import selected_replicas
 from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload, age, is_ready
 
 if TYPE_CHECKING:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import long_running_statuses
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import long_running_statuses
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.model import Inventory, Workload, is_ready, require
 from pytest_k8sha.rules.workloads.results import code_of

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.workloads import scale_to_zero
 from pytest_k8sha.rules.workloads.objects import controller, is_terminated, owner_of
+from pytest_k8sha.rules.workloads.scaling import scale_to_zero
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.model import Inventory, Object

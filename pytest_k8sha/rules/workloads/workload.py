@@ -8,7 +8,7 @@ from functools import cached_property
 from typing import Any
 
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.workloads.injectors import proxy_names
+from pytest_k8sha.rules.workloads.admission.injectors import proxy_names
 from pytest_k8sha.rules.workloads.objects import (
     Object,
     annotations_of,

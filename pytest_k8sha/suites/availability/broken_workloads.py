@@ -7,10 +7,10 @@ from collections.abc import Collection
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import condition, value_at
 from pytest_k8sha.clusters.verbs import container_logs, failures
 from pytest_k8sha.clusters.verbs.failures import Failure
 from pytest_k8sha.core.finding import Subject
+from pytest_k8sha.core.kubernetes.objects import condition, value_at
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import unmanaged_pods

@@ -6,9 +6,8 @@ from collections.abc import Callable, Collection
 from functools import cache, partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.data_keys import list_keys
-from pytest_k8sha.clusters.kube.objects import value_at
-from pytest_k8sha.clusters.kube.summaries import Summaries, summarize
+from pytest_k8sha.clusters.kube.listing.data_keys import list_keys
+from pytest_k8sha.clusters.kube.listing.summaries import Summaries, summarize
 from pytest_k8sha.clusters.providers.twin import origin
 from pytest_k8sha.clusters.providers.twin.resources import (
     API_SERVICES,
@@ -19,14 +18,15 @@ from pytest_k8sha.clusters.providers.twin.resources import (
 )
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, RequestError, UsageError
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.rules.workloads import inventory
+from pytest_k8sha.rules.workloads.cluster_nodes.new_nodes import NewNodes
 from pytest_k8sha.rules.workloads.health.state import ClusterState, moment_of
-from pytest_k8sha.rules.workloads.new_nodes import NewNodes
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.discovery import Kind
-    from pytest_k8sha.clusters.kube.list_cache import Snapshot
+    from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
     from pytest_k8sha.clusters.kube.resources import Object
 
 _BOOKKEEPING = NOT_COPIED | {"endpoints", "endpointslices.discovery.k8s.io", REVISIONS}

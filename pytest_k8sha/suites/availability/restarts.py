@@ -15,14 +15,15 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.data_keys import list_keys
+from pytest_k8sha.clusters.kube.listing.data_keys import list_keys
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.workloads import unmanaged_pods, webhooks
+from pytest_k8sha.rules.workloads import unmanaged_pods
+from pytest_k8sha.rules.workloads.admission import webhooks
 from pytest_k8sha.rules.workloads.controls import CAPACITY, REDUNDANCY
 from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.rules.workloads.restarts import required_objects

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import group_of
 from pytest_k8sha.clusters.providers.twin.resources import is_built_in
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.catalogue import Cause, check

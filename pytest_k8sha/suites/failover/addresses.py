@@ -9,8 +9,8 @@ from itertools import combinations
 from typing import TYPE_CHECKING, TypeVar
 
 from pytest_k8sha.clusters.identity import ClusterSubject
-from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import at_once
 from pytest_k8sha.rules import address_ranges

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import kubeconfig
-from pytest_k8sha.clusters.kube.proxies import proxy_of
+from pytest_k8sha.clusters.kube.transport.proxies import proxy_of
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.faults.probes.one_shot import Replies, ask

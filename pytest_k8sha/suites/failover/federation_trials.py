@@ -9,9 +9,9 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.identity import ClusterSubject
-from pytest_k8sha.clusters.kube.objects import labels_of, name_of, value_at
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.disaster_recovery.multicluster.hub import Placement
 from pytest_k8sha.disaster_recovery.multicluster.propagation import (
     CHANGE_CONTROLS,

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from ipaddress import ip_address
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.probes.one_shot import ask
 from pytest_k8sha.faults.probes.sample import Outcome
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.multicluster.federation import Plan, ServicePlan
     from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
-    from pytest_k8sha.faults.probes.protocols import Result
+    from pytest_k8sha.faults.probes.clients.protocols import Result
     from pytest_k8sha.rules.judge import Judge
 
 NETWORK_CONTROLS = [

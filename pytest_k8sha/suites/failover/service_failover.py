@@ -19,8 +19,8 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.reason_code import skip_code
 from pytest_k8sha.disaster_recovery.failover.scenarios import cluster_faults
 from pytest_k8sha.disaster_recovery.failover.scenarios.recovery_phases import parts
+from pytest_k8sha.faults.probes.data_loss.split_brain import AcknowledgedWrite, writer_terms
 from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.faults.probes.split_brain import AcknowledgedWrite, writer_terms
 from pytest_k8sha.faults.probes.thresholds import verdict, within
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.judge import about
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.failover.plan import Objectives
     from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment
     from pytest_k8sha.disaster_recovery.failover.scenarios.scenarios import Trial
-    from pytest_k8sha.faults.probes.loss import Loss
+    from pytest_k8sha.faults.probes.data_loss.loss import Loss
     from pytest_k8sha.rules.judge import Judge
 
 

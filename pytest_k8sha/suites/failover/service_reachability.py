@@ -14,18 +14,18 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.addresses import join_host_port
 from pytest_k8sha.core.errors import K8shaError, NotEvaluated
 from pytest_k8sha.core.model import ObjectRef, nonce
+from pytest_k8sha.core.network.addresses import join_host_port
 from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.probes.clients.pod_requests import Relayed
+from pytest_k8sha.faults.probes.clients.protocols import Result
 from pytest_k8sha.faults.probes.one_shot import TIMEOUT, Replies, Reply
-from pytest_k8sha.faults.probes.pod_requests import Relayed
-from pytest_k8sha.faults.probes.protocols import Result
 from pytest_k8sha.faults.probes.sample import Outcome
 from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy import escape_pods
-from pytest_k8sha.rules.tenancy.network import probe_pods
+from pytest_k8sha.rules.tenancy.network.probing import probe_pods
 from pytest_k8sha.suites.failover.endpoints import TIMES
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.disaster_recovery.multicluster.federation import Plan, ServicePlan
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.tenancy.network.agnhost import Agent, Lane
+    from pytest_k8sha.rules.tenancy.network.probing.agnhost import Agent, Lane
 
 
 KNOWN = "kubernetes.default.svc:443"

@@ -9,7 +9,7 @@ from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.disaster_recovery.failover.scenarios import scenarios
 from pytest_k8sha.disaster_recovery.failover.scenarios.read_traffic import NAME_THE_MEMBER
 from pytest_k8sha.disaster_recovery.failover.scenarios.scenarios import SECOND_FAULT_RATIO
-from pytest_k8sha.faults.probes.split_brain import writer_terms
+from pytest_k8sha.faults.probes.data_loss.split_brain import writer_terms
 from pytest_k8sha.faults.probes.thresholds import within
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.judge import about

@@ -6,14 +6,14 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
-from pytest_k8sha.clusters.kube.timestamps import hours, seconds_of
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.core.kubernetes.timestamps import hours, seconds_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.disaster_recovery.backup.coverage.cronjobs import DELETES, NAMED, RESTORES
 from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan, aged
-from pytest_k8sha.faults.probes.control_plane import server_time
+from pytest_k8sha.faults.probes.cluster_health.control_plane import server_time
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.suites.restore.controls import BACKUP

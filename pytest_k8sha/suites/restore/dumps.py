@@ -10,10 +10,10 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import labels_of
-from pytest_k8sha.clusters.kube.timestamps import hours
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.finding import Subject
+from pytest_k8sha.core.kubernetes.objects import labels_of
+from pytest_k8sha.core.kubernetes.timestamps import hours
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.reason_code import MissingPrerequisite, ReasonCode
 from pytest_k8sha.core.wait import eventually
@@ -27,7 +27,7 @@ from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import check_age
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability.database_replication import MAX_REPLICATION_LAG
+from pytest_k8sha.suites.availability.stateful.database_replication import MAX_REPLICATION_LAG
 from pytest_k8sha.suites.restore.backup_cronjobs import cronjob_of, ended, why
 from pytest_k8sha.suites.restore.controls import RESTORE
 

@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import normalize
-from pytest_k8sha.clusters.kube.timestamps import seconds_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import (
     ApiError,
@@ -20,12 +19,13 @@ from pytest_k8sha.core.errors import (
     K8shaError,
     NotEvaluated,
 )
+from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.reason_code import MissingPrerequisite, ReasonCode
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
 from pytest_k8sha.disaster_recovery.backup.manifests import completeness, restore, verification
-from pytest_k8sha.faults.probes import control_plane
+from pytest_k8sha.faults.probes.cluster_health import control_plane
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import check_age, in_time
 from pytest_k8sha.rules.catalogue import Cause, check

@@ -6,11 +6,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import name_of
-from pytest_k8sha.clusters.kube.timestamps import hours
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, TransportError
 from pytest_k8sha.core.finding import Subject
+from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.timestamps import hours
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.reason_code import MissingPrerequisite, ReasonCode
 from pytest_k8sha.core.text import listed
@@ -27,12 +27,12 @@ from pytest_k8sha.disaster_recovery.backup.databases.scratch_pod import BadDump,
 from pytest_k8sha.disaster_recovery.databases import operators
 from pytest_k8sha.disaster_recovery.databases.engine import Login, Server
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
-from pytest_k8sha.faults.probes.control_plane import server_time
+from pytest_k8sha.faults.probes.cluster_health.control_plane import server_time
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import check_age, within
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability.database_replication import MAX_REPLICATION_LAG
+from pytest_k8sha.suites.availability.stateful.database_replication import MAX_REPLICATION_LAG
 from pytest_k8sha.suites.restore.backup_cronjobs import cronjob_of
 from pytest_k8sha.suites.restore.controls import RESTORE
 

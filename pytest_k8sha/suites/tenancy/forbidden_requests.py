@@ -12,8 +12,9 @@ from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, K8shaError, R
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.safety.guard import Target
 from pytest_k8sha.rules.denial import ESCALATION, RBAC, attribute
-from pytest_k8sha.rules.tenancy import cloud_roles, grants
-from pytest_k8sha.rules.tenancy.access import (
+from pytest_k8sha.rules.tenancy.discovery.namespace_owners import metadata_remedy
+from pytest_k8sha.rules.tenancy.permissions import cloud_roles, grants
+from pytest_k8sha.rules.tenancy.permissions.access import (
     READING,
     Pair,
     Rule,
@@ -21,12 +22,15 @@ from pytest_k8sha.rules.tenancy.access import (
     review_access,
     trace_bindings,
 )
-from pytest_k8sha.rules.tenancy.authorizers import ALLOWS_MORE, REQUESTS_DIFFER, Authorizers
-from pytest_k8sha.rules.tenancy.namespace_owners import metadata_remedy
-from pytest_k8sha.rules.tenancy.rbac_equivalence import format_namespaces, group_by_bindings
+from pytest_k8sha.rules.tenancy.permissions.authorizers import (
+    ALLOWS_MORE,
+    REQUESTS_DIFFER,
+    Authorizers,
+)
+from pytest_k8sha.rules.tenancy.permissions.writers import permitted
 from pytest_k8sha.rules.tenancy.subjects import about_persona
 from pytest_k8sha.rules.tenancy.tenant import authorize
-from pytest_k8sha.rules.tenancy.writers import permitted
+from pytest_k8sha.suites.tenancy.rbac.rbac_equivalence import format_namespaces, group_by_bindings
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client

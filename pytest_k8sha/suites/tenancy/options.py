@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Protocol
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.tenancy.prices import Prices
-    from pytest_k8sha.rules.tenancy.usage import Thresholds
+    from pytest_k8sha.rules.tenancy.resource_usage.prices import Prices
+    from pytest_k8sha.rules.tenancy.resource_usage.usage import Thresholds
 
 
 class TenancyOptions(Protocol):

@@ -7,10 +7,10 @@ from collections.abc import Mapping, Sized
 from dataclasses import dataclass, field
 from typing import Any
 
-from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
 from pytest_k8sha.clusters.providers.twin.resources import is_built_in
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.safety.guard import REVIEWS, Target
 
 _OPERATIONS = {"POST": "CREATE", "PUT": "UPDATE", "PATCH": "UPDATE", "DELETE": "DELETE"}

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import labels_of, name_of
 from pytest_k8sha.clusters.providers.twin.provider import about
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.lazy import cached_property
-from pytest_k8sha.rules.workloads.admission_requests import Request
+from pytest_k8sha.rules.workloads.admission.admission_requests import Request
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

@@ -18,8 +18,8 @@ from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import quote
 
-from pytest_k8sha.clusters.kube.proxies import proxy_of
-from pytest_k8sha.core import http_request
+from pytest_k8sha.clusters.kube.transport.proxies import proxy_of
+from pytest_k8sha.core.network import http_request
 from pytest_k8sha.extension import Inconclusive, redact_text
 
 TIMEOUT = 5.0

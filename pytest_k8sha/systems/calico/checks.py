@@ -16,7 +16,7 @@ from pytest_k8sha.extension import (
     redact_text,
     value_at,
 )
-from pytest_k8sha.rules.lint.network_addons import (
+from pytest_k8sha.rules.lint.for_systems.network_addons import (
     UNUSED_POLICY,
     ClusterScope,
     container_of,

@@ -18,7 +18,7 @@ from pytest_k8sha.extension import (
     value_at,
 )
 from pytest_k8sha.suites.tenancy import controls
-from pytest_k8sha.suites.tenancy.hijacking import ENFORCE
+from pytest_k8sha.suites.tenancy.takeover.hijacking import ENFORCE
 from pytest_k8sha.systems.capsule import API_VERSION
 from pytest_k8sha.systems.capsule.namespace_managers import NAMESPACE_WEBHOOK_PATH, TENANT_LABELS
 

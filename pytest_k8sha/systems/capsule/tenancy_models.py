@@ -6,7 +6,7 @@ import copy
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.quantity import parse
+from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.extension import (
     ApiError,
     EnvironmentFailure,

@@ -4,9 +4,12 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from pytest_k8sha.extension import Object, condition, redact_text, value_at
-from pytest_k8sha.faults.probes.tls_handshake import Certificate
-from pytest_k8sha.suites.availability.certificates import lasting
-from pytest_k8sha.suites.availability.ingress_certificates import CertificateIssuer, IssuerProblem
+from pytest_k8sha.faults.probes.clients.tls_handshake import Certificate
+from pytest_k8sha.suites.availability.control_plane.certificates import lasting
+from pytest_k8sha.suites.availability.networking.ingress_certificates import (
+    CertificateIssuer,
+    IssuerProblem,
+)
 
 ISSUING = timedelta(hours=1)
 """The time allowed for cert-manager to issue a certificate, which is its retry delay after a first failure

@@ -11,9 +11,9 @@ from contextlib import suppress
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import container_states
+from pytest_k8sha.core.kubernetes.objects import container_states
 from pytest_k8sha.extension import ApiError, NotEvaluated
-from pytest_k8sha.faults.probes.control_plane import age, server_time
+from pytest_k8sha.faults.probes.cluster_health.control_plane import age, server_time
 from pytest_k8sha.systems.chaos_mesh import install
 
 if TYPE_CHECKING:

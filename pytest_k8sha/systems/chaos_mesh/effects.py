@@ -6,7 +6,8 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube import quantity, units
+from pytest_k8sha.clusters.kube import units
+from pytest_k8sha.core.kubernetes import quantity
 from pytest_k8sha.extension import Inconclusive, is_ready, labels_of, selects
 from pytest_k8sha.faults.chaos.effects import connectivity
 from pytest_k8sha.faults.chaos.effects.before_after import Command, Commands, Proxied, port_of

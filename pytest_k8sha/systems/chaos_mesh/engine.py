@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from functools import partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters import undo
+from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.extension import (
     Inconclusive,
     UsageError,

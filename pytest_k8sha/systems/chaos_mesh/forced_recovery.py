@@ -24,7 +24,7 @@ from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.undo_names import MESH
+from pytest_k8sha.clusters.cleanup.undo_names import MESH
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.wait import await_no_problem, wait_at_most
 from pytest_k8sha.extension import ApiError, NotEvaluated, WaitTimeout, eventually, is_being_deleted

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.extension import Cause, K8shaError, NotEvaluated, ObjectRef, check
 from pytest_k8sha.rules.address_ranges import cluster_reader
-from pytest_k8sha.rules.lint.network_addons import (
+from pytest_k8sha.rules.lint.for_systems.network_addons import (
     UNUSED_POLICY,
     ClusterScope,
     container_of,

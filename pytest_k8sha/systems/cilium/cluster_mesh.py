@@ -16,7 +16,7 @@ from pytest_k8sha.extension import (
     redact_text,
     value_at,
 )
-from pytest_k8sha.rules.lint.network_addons import NOT_SHARED, certainty
+from pytest_k8sha.rules.lint.for_systems.network_addons import NOT_SHARED, certainty
 from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.systems.cilium.settings import CONFIG_MAP, config_maps
 

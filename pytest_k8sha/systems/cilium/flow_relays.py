@@ -5,9 +5,9 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.execute import Executed, execute
-from pytest_k8sha.clusters.kube.objects import is_serving
-from pytest_k8sha.core.addresses import join_host_port
+from pytest_k8sha.clusters.kube.streaming.execute import Executed, execute
+from pytest_k8sha.core.kubernetes.objects import is_serving
+from pytest_k8sha.core.network.addresses import join_host_port
 from pytest_k8sha.extension import FlowRelay, Inconclusive, name_of
 
 if TYPE_CHECKING:

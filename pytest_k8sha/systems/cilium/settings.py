@@ -15,7 +15,12 @@ from pytest_k8sha.extension import (
     lint_rule,
     redact_text,
 )
-from pytest_k8sha.rules.lint.network_addons import NO_EFFECT, NOT_SHARED, REJECTED, container_of
+from pytest_k8sha.rules.lint.for_systems.network_addons import (
+    NO_EFFECT,
+    NOT_SHARED,
+    REJECTED,
+    container_of,
+)
 
 CONFIG_MAP = "cilium-config"
 AGENT = "cilium-agent"

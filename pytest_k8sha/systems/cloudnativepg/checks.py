@@ -23,7 +23,7 @@ from pytest_k8sha.extension import (
 )
 from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.rules.workloads.model import age
-from pytest_k8sha.suites.availability.storage import BACKUP_CONTROLS
+from pytest_k8sha.suites.availability.stateful.storage import BACKUP_CONTROLS
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Judge, Object

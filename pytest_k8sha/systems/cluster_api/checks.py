@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Cause, Inconclusive, check, condition, value_at
-from pytest_k8sha.rules.lint.guest_rules import FRAGILE, UNUSABLE, at, judge_objects
+from pytest_k8sha.rules.lint.for_systems.guest_rules import FRAGILE, UNUSABLE, at, judge_objects
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL
 from pytest_k8sha.systems.cluster_api import GROUP, lint_rules

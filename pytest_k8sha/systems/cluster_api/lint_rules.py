@@ -4,8 +4,8 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-from pytest_k8sha.clusters.kube.quantity import scaled
-from pytest_k8sha.clusters.kube.selectors import required_labels
+from pytest_k8sha.core.kubernetes.quantity import scaled
+from pytest_k8sha.core.kubernetes.selectors import required_labels
 from pytest_k8sha.extension import (
     Finding,
     LintRules,
@@ -17,7 +17,7 @@ from pytest_k8sha.extension import (
     value_at,
 )
 from pytest_k8sha.rules.lint.declarations import by_kind
-from pytest_k8sha.rules.lint.guest_rules import (
+from pytest_k8sha.rules.lint.for_systems.guest_rules import (
     FRAGILE,
     NOT_CONFINED,
     UNUSABLE,

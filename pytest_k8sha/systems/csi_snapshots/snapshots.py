@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.timestamps import hours, seconds_of
 from pytest_k8sha.core.finding import Subject
+from pytest_k8sha.core.kubernetes.timestamps import hours, seconds_of
 from pytest_k8sha.disaster_recovery.backup.plan import Plan, VolumePlan, aged
 from pytest_k8sha.extension import (
     Cause,
@@ -17,7 +17,7 @@ from pytest_k8sha.extension import (
     is_being_deleted,
     redact_text,
 )
-from pytest_k8sha.faults.probes.control_plane import server_time
+from pytest_k8sha.faults.probes.cluster_health.control_plane import server_time
 from pytest_k8sha.suites.restore.controls import BACKUP
 from pytest_k8sha.suites.restore.volumes import ClaimSource
 

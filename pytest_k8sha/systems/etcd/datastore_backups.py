@@ -9,18 +9,18 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.backup.outcome.waiting import await_outcome, read_state
 from pytest_k8sha.disaster_recovery.backup.plan import EtcdPlan
 from pytest_k8sha.drills.context import StepOutcome
-from pytest_k8sha.drills.restore_outcome import with_findings
+from pytest_k8sha.drills.step_kinds.restore_outcome import with_findings
 from pytest_k8sha.systems.etcd.gateway import Gateway
 from pytest_k8sha.systems.etcd.restore import new_snapshot, restorable, restore_members
 
 if TYPE_CHECKING:
-    from pytest_k8sha.drills.backups import DatastoreBackup
+    from pytest_k8sha.drills.step_kinds.backups import DatastoreBackup
     from pytest_k8sha.extension import Cluster
     from pytest_k8sha.systems.etcd.restore_result import ExaminedSnapshot
 
 
 class EtcdBackup:
-    """See `pytest_k8sha.drills.backups.DatastoreBackup`. Each snapshot is verified by a trial restore."""
+    """See `pytest_k8sha.drills.step_kinds.backups.DatastoreBackup`. Each snapshot is verified by a trial restore."""
 
     name = "etcd"
 

@@ -29,14 +29,14 @@ from pytest_k8sha.extension import (
     name_of,
     nonce,
 )
-from pytest_k8sha.faults.probes import canary, control_plane
 from pytest_k8sha.faults.probes.api import apiread
 from pytest_k8sha.faults.probes.availability import Probe, availability
+from pytest_k8sha.faults.probes.cluster_health import canary, control_plane
+from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
+from pytest_k8sha.faults.probes.data_loss.stores import ConfigMapStore
+from pytest_k8sha.faults.probes.data_loss.writer import LedgerWriter
 from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.faults.probes.ledger import Ledger
 from pytest_k8sha.faults.probes.sample import Outcome as Sent
-from pytest_k8sha.faults.probes.stores import ConfigMapStore
-from pytest_k8sha.faults.probes.writer import LedgerWriter
 from pytest_k8sha.systems.etcd import (
     content,
     foreign_snapshot,
@@ -54,7 +54,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.base import Storage, Tools
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.extension import Cluster, Object
-    from pytest_k8sha.faults.probes.loss import Loss
+    from pytest_k8sha.faults.probes.data_loss.loss import Loss
     from pytest_k8sha.faults.probes.outage import Fault, Outage
     from pytest_k8sha.systems.etcd.workloads import Pods
 

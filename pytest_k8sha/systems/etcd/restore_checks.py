@@ -16,7 +16,8 @@ from pytest_k8sha.extension import (
     WaitTimeout,
     check,
 )
-from pytest_k8sha.faults.probes import control_plane, loss
+from pytest_k8sha.faults.probes.cluster_health import control_plane
+from pytest_k8sha.faults.probes.data_loss import loss
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import check_age, within
 from pytest_k8sha.rules.judge import about

@@ -8,8 +8,9 @@ from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core import commands, processes
+from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import ProgramFailed
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.extension import Inconclusive
 
 if TYPE_CHECKING:

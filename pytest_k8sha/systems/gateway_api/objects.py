@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
-from pytest_k8sha.clusters.kube.selectors import text
+from pytest_k8sha.core.kubernetes.selectors import text
 from pytest_k8sha.extension import ApiError, Finding, Inconclusive, Object, ObjectRef, selects
 from pytest_k8sha.rules.workloads.model import subject
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.extension import Finding, Inconclusive
-from pytest_k8sha.suites.availability.ingress_certificates import TlsHost
+from pytest_k8sha.suites.availability.networking.ingress_certificates import TlsHost
 from pytest_k8sha.systems.gateway_api import objects
 from pytest_k8sha.systems.gateway_api.route_apis import gateway_objects
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import group_of
+from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.extension import DeploymentTool, annotations_of, labels_of, name_of, value_at
 
 if TYPE_CHECKING:

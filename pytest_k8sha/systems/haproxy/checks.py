@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.extension import Cause, check
 from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
-from pytest_k8sha.suites.availability.proxy_configuration import judge_files
+from pytest_k8sha.suites.availability.networking.proxy_configuration import judge_files
 from pytest_k8sha.systems.haproxy.text_formats import FORMAT
 
 if TYPE_CHECKING:

@@ -17,7 +17,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core import clock, http_request, processes
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.network import http_request
 from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
 from pytest_k8sha.disaster_recovery.failover.mechanisms.base import SwitchRefused
 from pytest_k8sha.extension import EnvironmentFailure, K8shaError, UsageError
@@ -26,6 +27,7 @@ from pytest_k8sha.systems.haproxy.arbiter import Arbiter, Memory
 from pytest_k8sha.systems.haproxy.failover_mechanisms import credentials
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.runtime import processes
     from pytest_k8sha.disaster_recovery.failover.plan import Plan
 
 _NOTIFY_TIMEOUT = 2.0

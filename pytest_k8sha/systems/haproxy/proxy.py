@@ -7,8 +7,9 @@ import socket
 from collections.abc import Mapping
 from pathlib import Path
 
-from pytest_k8sha.core import files, processes
+from pytest_k8sha.core import files
 from pytest_k8sha.core.errors import ProgramUnavailable, StartFailed
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.extension import EnvironmentFailure, eventually
 
 WRITERS = "writers"

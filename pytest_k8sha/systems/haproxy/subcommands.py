@@ -11,7 +11,7 @@ from pytest_k8sha.cli import options
 from pytest_k8sha.cli.failover import PLAN
 from pytest_k8sha.cli.subcommands import Subcommand
 from pytest_k8sha.core import commands
-from pytest_k8sha.core.signals import Interruption
+from pytest_k8sha.core.runtime.signals import Interruption
 
 
 @click.command("gate")

@@ -20,7 +20,7 @@ from pytest_k8sha.systems.helm.upgrades.case import TIMEOUT
 from pytest_k8sha.systems.helm.upgrades.lifecycle import UpgradeTester
 
 if TYPE_CHECKING:
-    from pytest_k8sha.plugin.release_context import ReleaseContext
+    from pytest_k8sha.plugin.fixture_support.release_context import ReleaseContext
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.quantity import parse
+from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.extension import (
     Cause,
     Problem,

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from fractions import Fraction
 
-from pytest_k8sha.clusters.kube.quantity import parse
+from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.extension import (
     ApiError,
     Object,

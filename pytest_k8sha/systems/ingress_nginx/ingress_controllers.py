@@ -21,8 +21,13 @@ from pytest_k8sha.extension import (
     annotations_of,
     redact_text,
 )
-from pytest_k8sha.rules.workloads.ingresses import CLASS, RULE, Controllers, controller_of
 from pytest_k8sha.rules.workloads.model import subject
+from pytest_k8sha.rules.workloads.networking.ingresses import (
+    CLASS,
+    RULE,
+    Controllers,
+    controller_of,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Object

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import FieldPath, Rule, lint_rule, name_of, redact_text, value_at
-from pytest_k8sha.rules.lint.mistakes import IGNORED
+from pytest_k8sha.rules.lint.for_systems.mistakes import IGNORED
 from pytest_k8sha.systems.istio import mesh_objects
 from pytest_k8sha.systems.istio.mesh_objects import (
     NEVER_MATCHES,

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import FieldPath, Rule, lint_rule, name_of, value_at
-from pytest_k8sha.rules.lint.mistakes import IGNORED
+from pytest_k8sha.rules.lint.for_systems.mistakes import IGNORED
 from pytest_k8sha.rules.lint.relations.evaluation import amount_mistakes
 from pytest_k8sha.systems.istio.mesh_objects import (
     NETWORKING,

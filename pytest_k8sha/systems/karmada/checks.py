@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from functools import partial
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.taints import admits
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
 from pytest_k8sha.extension import Cause, Problem, check, name_of, selects, value_at
 from pytest_k8sha.rules.workloads.results import require
-from pytest_k8sha.rules.workloads.scheduler.taints import admits
 from pytest_k8sha.suites.failover.federation_objects import (
     NoStatus,
     Skipped,

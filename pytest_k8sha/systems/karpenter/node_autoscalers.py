@@ -7,8 +7,9 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
-from pytest_k8sha.clusters.kube.quantity import parse
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes import pod_resources, taints
+from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.extension import (
     Finding,
     NodeAutoscaler,
@@ -18,10 +19,9 @@ from pytest_k8sha.extension import (
     is_being_deleted,
     labels_of,
 )
-from pytest_k8sha.rules.workloads import pod_resources
+from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import Growth
 from pytest_k8sha.rules.workloads.model import HOST
-from pytest_k8sha.rules.workloads.node_autoscalers import Growth
-from pytest_k8sha.rules.workloads.scheduler import node_affinity, taints
+from pytest_k8sha.rules.workloads.scheduler import node_affinity
 from pytest_k8sha.systems.karpenter import launches
 
 GROUP = "karpenter.sh"

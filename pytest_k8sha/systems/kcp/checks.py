@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Cause, check, value_at
-from pytest_k8sha.rules.lint.guest_rules import UNUSABLE, at, judge_objects
+from pytest_k8sha.rules.lint.for_systems.guest_rules import UNUSABLE, at, judge_objects
 from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL
 from pytest_k8sha.systems.kcp import API_BINDING, WORKSPACE
 from pytest_k8sha.systems.kcp.lint_rules import RULES

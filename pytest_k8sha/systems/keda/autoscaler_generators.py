@@ -14,7 +14,7 @@ from pytest_k8sha.extension import (
     value_at,
 )
 from pytest_k8sha.rules.workloads.operators import AutoscalerGenerator
-from pytest_k8sha.rules.workloads.scale_to_zero import source_of
+from pytest_k8sha.rules.workloads.scaling.scale_to_zero import source_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Object

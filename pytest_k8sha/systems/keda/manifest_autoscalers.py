@@ -1,7 +1,7 @@
 """Lets the linter check a ScaledObject as the autoscaler that KEDA generates from it."""
 
 from pytest_k8sha.extension import Object
-from pytest_k8sha.rules.lint.custom_resources import ManifestAutoscaler
+from pytest_k8sha.rules.lint.for_systems.custom_resources import ManifestAutoscaler
 
 
 def _scalers(obj: Object) -> list[Object]:

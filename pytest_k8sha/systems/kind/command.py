@@ -9,8 +9,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core import clock, commands, processes, temporary
+from pytest_k8sha.core import clock, commands, temporary
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.systems.kind.creation_progress import CreationProgress
 
 if TYPE_CHECKING:

@@ -13,8 +13,9 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha.core import clock, commands, processes, wait
+from pytest_k8sha.core import clock, commands, wait
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.extension import EnvironmentFailure, K8shaError
 from pytest_k8sha.systems.kind import frozen_cgroups
 from pytest_k8sha.systems.kind.image_names import full_name

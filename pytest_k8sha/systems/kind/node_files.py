@@ -6,7 +6,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.verbs.images import repository
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.extension import EnvironmentFailure, name_of
 from pytest_k8sha.systems.kind.node_processes import NodeProcesses
 

@@ -24,8 +24,9 @@ from pytest_k8sha.clusters.providers.base import (
 )
 from pytest_k8sha.clusters.providers.local.nodes import accepts_pods
 from pytest_k8sha.clusters.providers.local.progress import ProgressReporter
-from pytest_k8sha.core import clock, files, processes, wait
+from pytest_k8sha.core import clock, files, wait
 from pytest_k8sha.core.errors import ProgramFailed, StartFailed
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.extension import (
     EnvironmentFailure,
     Impact,
@@ -50,8 +51,8 @@ from pytest_k8sha.systems.kind.preflight import preflight, require_prerequisites
 if TYPE_CHECKING:
     from pydantic import BaseModel
 
-    from pytest_k8sha.clusters.chart_spec import ChartSpec
     from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.methods.chart_spec import ChartSpec
     from pytest_k8sha.clusters.providers.base import Progress
     from pytest_k8sha.extension import Cluster, Object
 

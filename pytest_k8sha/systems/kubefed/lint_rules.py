@@ -6,9 +6,9 @@ import copy
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.patches import Step, apply_step
+from pytest_k8sha.core.kubernetes.patches import Step, apply_step
 from pytest_k8sha.extension import FieldPath, LintRules, lint_rule, name_of, redact_text, value_at
-from pytest_k8sha.rules.lint.federation import (
+from pytest_k8sha.rules.lint.for_systems.federation import (
     BAD_DIVISION,
     BAD_OVERRIDE,
     NO_FAILOVER,

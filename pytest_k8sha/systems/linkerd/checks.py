@@ -17,7 +17,7 @@ from pytest_k8sha.extension import (
 )
 from pytest_k8sha.rules.workloads.model import is_terminated, require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
-from pytest_k8sha.suites.availability.storage import report_problems
+from pytest_k8sha.suites.availability.stateful.storage import report_problems
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL
 from pytest_k8sha.systems.linkerd import links, policy_rules, traffic_rules

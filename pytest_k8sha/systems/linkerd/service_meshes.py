@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.patches import merge
+from pytest_k8sha.core.kubernetes.patches import merge
 from pytest_k8sha.extension import (
     ClusterFailover,
     Enrollment,

@@ -17,7 +17,7 @@ from pytest_k8sha.extension import (
     value_at,
 )
 from pytest_k8sha.rules.workloads.resource_checks import combine
-from pytest_k8sha.suites.availability.storage import COPIES, REDUNDANCY_CONTROLS, Storage
+from pytest_k8sha.suites.availability.stateful.storage import COPIES, REDUNDANCY_CONTROLS, Storage
 from pytest_k8sha.systems.longhorn import placement, recurring_jobs
 from pytest_k8sha.systems.longhorn.recurring_jobs import API_VERSION, LINKED_CLONE
 

@@ -16,7 +16,7 @@ from pytest_k8sha.extension import (
     redact_text,
     value_at,
 )
-from pytest_k8sha.rules.lint.network_rules import POOL
+from pytest_k8sha.rules.lint.for_systems.network_rules import POOL
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.failover.addresses import judge_mistakes
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS

@@ -19,7 +19,7 @@ from pytest_k8sha.extension import (
     value_at,
 )
 from pytest_k8sha.rules import address_ranges
-from pytest_k8sha.rules.lint.network_rules import POOL, RANGES, range_mistakes
+from pytest_k8sha.rules.lint.for_systems.network_rules import POOL, RANGES, range_mistakes
 from pytest_k8sha.systems.metallb.address_ranges import GROUP, ranges_of
 
 PREFIXES = ("metallb.io/", "metallb.universe.tf/")

@@ -19,7 +19,7 @@ from pytest_k8sha.extension import (
     eventually,
     nonce,
 )
-from pytest_k8sha.suites.availability.store_server_loss import REQUEST_TIMEOUT
+from pytest_k8sha.suites.availability.stateful.store_server_loss import REQUEST_TIMEOUT
 from pytest_k8sha.systems.minio.client import ALIAS, Client
 from pytest_k8sha.systems.minio.discovery import Minio, discover
 

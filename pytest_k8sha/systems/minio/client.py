@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.execute import Executed, execute
+from pytest_k8sha.clusters.kube.streaming.execute import Executed, execute
 from pytest_k8sha.extension import Inconclusive
 
 if TYPE_CHECKING:

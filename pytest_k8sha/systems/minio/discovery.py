@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import is_terminated
+from pytest_k8sha.core.kubernetes.objects import is_terminated
 from pytest_k8sha.extension import (
     Inconclusive,
     K8shaError,
@@ -19,7 +19,7 @@ from pytest_k8sha.extension import (
     value_at,
 )
 from pytest_k8sha.rules.workloads.inventory import is_judged
-from pytest_k8sha.rules.workloads.pod_access import Route, route_to
+from pytest_k8sha.rules.workloads.networking.pod_access import Route, route_to
 from pytest_k8sha.systems.minio.client import ALIAS, Client
 from pytest_k8sha.systems.minio.layout import Layout
 

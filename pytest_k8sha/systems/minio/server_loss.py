@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Cause, Inconclusive, K8shaError, NotEvaluated, check
 from pytest_k8sha.faults.chaos.lock import ClusterLock
-from pytest_k8sha.faults.probes.ledger import Ledger
-from pytest_k8sha.rules.workloads.pod_access import temporary_volume
+from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
+from pytest_k8sha.rules.workloads.networking.pod_access import temporary_volume
 from pytest_k8sha.suites.availability.control_sets import RECOVERY
-from pytest_k8sha.suites.availability.store_server_loss import (
+from pytest_k8sha.suites.availability.stateful.store_server_loss import (
     RESTART_TIMEOUT,
     Remedies,
     ServerLossTrial,

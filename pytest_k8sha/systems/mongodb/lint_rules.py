@@ -7,8 +7,8 @@ from pytest_k8sha.rules.lint.containers import memory
 from pytest_k8sha.rules.lint.containers.kubectl import allows, granted_rules
 from pytest_k8sha.rules.lint.containers.settings import setting
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES
-from pytest_k8sha.rules.lint.mistakes import FORBIDDEN, MEMBERS, VERSIONS
-from pytest_k8sha.rules.lint.system_rules import Dump, Server, base_lacks, server_of
+from pytest_k8sha.rules.lint.for_systems.mistakes import FORBIDDEN, MEMBERS, VERSIONS
+from pytest_k8sha.rules.lint.for_systems.system_rules import Dump, Server, base_lacks, server_of
 
 PROGRAMS = ("mongod", "mongo", "mongosh", "mongodump", "mongorestore")
 SIDECAR = "cvallance/mongo-k8s-sidecar"

@@ -7,8 +7,8 @@ from contextlib import ExitStack
 from importlib.resources import files
 from typing import TYPE_CHECKING, Any, Protocol
 
-from pytest_k8sha.clusters.kube.execute import execute
-from pytest_k8sha.clusters.kube.forward import Forward
+from pytest_k8sha.clusters.kube.streaming.execute import execute
+from pytest_k8sha.clusters.kube.streaming.forward import Forward
 from pytest_k8sha.clusters.verbs.port_forward import HOST, PortForward
 from pytest_k8sha.disaster_recovery.databases.client_session import CONNECT_TIMEOUT, ClientSession
 from pytest_k8sha.extension import ApiError, Inconclusive, RequestError, SqlRefused
@@ -16,7 +16,7 @@ from pytest_k8sha.extension import ApiError, Inconclusive, RequestError, SqlRefu
 if TYPE_CHECKING:
     from pymongo import MongoClient
 
-    from pytest_k8sha.clusters.kube.exec_session import ExecSession
+    from pytest_k8sha.clusters.kube.streaming.exec_session import ExecSession
     from pytest_k8sha.extension import Server
 
 Document = dict[str, Any]

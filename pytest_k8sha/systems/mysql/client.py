@@ -11,7 +11,7 @@ from pytest_k8sha.disaster_recovery.databases.client_session import LOGIN_REMEDY
 from pytest_k8sha.extension import Inconclusive, SqlRefused
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.exec_session import ExecSession
+    from pytest_k8sha.clusters.kube.streaming.exec_session import ExecSession
     from pytest_k8sha.extension import Server
 
 FIND_CLIENT = r"""

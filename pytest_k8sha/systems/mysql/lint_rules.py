@@ -11,8 +11,8 @@ from pytest_k8sha.rules.lint.containers import memory
 from pytest_k8sha.rules.lint.containers.servers import INIT_SCRIPTS, has_unseen_init_scripts
 from pytest_k8sha.rules.lint.containers.settings import setting
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES
-from pytest_k8sha.rules.lint.mistakes import REPLICATION, VERSIONS
-from pytest_k8sha.rules.lint.system_rules import Dump, Server, server_of
+from pytest_k8sha.rules.lint.for_systems.mistakes import REPLICATION, VERSIONS
+from pytest_k8sha.rules.lint.for_systems.system_rules import Dump, Server, server_of
 
 RENAMED = {
     "mysql": "mariadb",

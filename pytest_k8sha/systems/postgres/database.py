@@ -16,7 +16,7 @@ from pytest_k8sha.disaster_recovery.databases import operators
 from pytest_k8sha.disaster_recovery.databases.engine import Endpoint, Login, Session
 from pytest_k8sha.disaster_recovery.databases.pod_database import STATEMENT_TIMEOUT, group_of
 from pytest_k8sha.extension import DatabaseOperator, Engine, labels_of
-from pytest_k8sha.faults.probes.stores import SqlStore
+from pytest_k8sha.faults.probes.data_loss.stores import SqlStore
 from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.systems.postgres.psql import TIMEOUT, Psql
 from pytest_k8sha.systems.postgres.scratch import scripts

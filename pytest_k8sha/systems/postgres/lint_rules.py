@@ -11,8 +11,8 @@ from pytest_k8sha.rules.lint.containers.servers import INIT_SCRIPTS, has_unseen_
 from pytest_k8sha.rules.lint.containers.settings import setting
 from pytest_k8sha.rules.lint.containers.shell import Command
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES
-from pytest_k8sha.rules.lint.mistakes import DATA_DIRECTORY, REPLICATION
-from pytest_k8sha.rules.lint.system_rules import Dump, Server, base_lacks, server_of
+from pytest_k8sha.rules.lint.for_systems.mistakes import DATA_DIRECTORY, REPLICATION
+from pytest_k8sha.rules.lint.for_systems.system_rules import Dump, Server, base_lacks, server_of
 
 PROGRAMS = ("psql", "pg_dump", "pg_dumpall", "pg_restore", "pg_basebackup", "pg_isready")
 HOME = "/var/lib/postgresql"

@@ -12,7 +12,7 @@ from pytest_k8sha.extension import Inconclusive, SqlRefused
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.kube.exec_session import ExecSession
+    from pytest_k8sha.clusters.kube.streaming.exec_session import ExecSession
 
 TIMEOUT = 5.0
 """Seconds for one statement. The client enforces it, because the server reports success for a commit that is cancelled
@@ -35,8 +35,9 @@ _SQLSTATE = re.compile("[0-9A-Z]{5}")
 
 
 class Psql(ClientSession):
-    """Implements `pytest_k8sha.faults.probes.stores.Sql` for one pod. ``host`` is the folder of the server's socket, if
-    it is not the default. Values are returned as strings: NULL is empty, and they must not contain line breaks."""
+    """Implements `pytest_k8sha.faults.probes.data_loss.stores.Sql` for one pod. ``host`` is the folder of the server's
+    socket, if it is not the default. Values are returned as strings: NULL is empty, and they must not contain line
+    breaks."""
 
     program = "psql"
     ping = "SELECT 1"

@@ -4,7 +4,7 @@ import re
 
 from pytest_k8sha.core import commands
 from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpScripts, read_script
-from pytest_k8sha.faults.probes.stores import Sql
+from pytest_k8sha.faults.probes.data_loss.stores import Sql
 
 _SETTINGS = """SELECT name || ' = ' || quote_literal(setting) FROM pg_settings
 WHERE name IN ('shared_preload_libraries', 'max_locks_per_transaction', 'cron.database_name',

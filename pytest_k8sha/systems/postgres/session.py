@@ -11,7 +11,7 @@ from hashlib import pbkdf2_hmac, sha256
 from secrets import token_bytes
 
 from pytest_k8sha.extension import Record, Replication, Server, SqlRefused, Status
-from pytest_k8sha.faults.probes.stores import SqlStore
+from pytest_k8sha.faults.probes.data_loss.stores import SqlStore
 from pytest_k8sha.systems.postgres.psql import Psql
 
 TIMELINE = "substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)"

@@ -17,7 +17,7 @@ from pytest_k8sha.systems.postgres.transactions import WRAPAROUND, Transactions
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
-    from pytest_k8sha.faults.probes.stores import Sql
+    from pytest_k8sha.faults.probes.data_loss.stores import Sql
     from pytest_k8sha.systems.postgres.psql import Psql
 
 FULL_SAMPLE_BYTES = 1 << 17

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.extension import SqlRefused
 
 if TYPE_CHECKING:
-    from pytest_k8sha.faults.probes.stores import Sql
+    from pytest_k8sha.faults.probes.data_loss.stores import Sql
 
 LONGEST_TRANSACTION = 3600.0
 """A transaction is assumed to commit within this many seconds of its first write."""

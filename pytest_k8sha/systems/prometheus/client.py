@@ -13,9 +13,10 @@ from urllib.parse import quote, urlencode, urlsplit
 
 import promql_parser as ast
 
-from pytest_k8sha.clusters.kube.proxies import proxy_of
-from pytest_k8sha.core import clock, http_request
-from pytest_k8sha.core.http_auth import HttpAuth
+from pytest_k8sha.clusters.kube.transport.proxies import proxy_of
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.network import http_request
+from pytest_k8sha.core.network.http_auth import HttpAuth
 from pytest_k8sha.core.safety.redact import MASK, Redactor
 from pytest_k8sha.core.text import one_line
 from pytest_k8sha.extension import Inconclusive, redact_text

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from pytest_k8sha.core import api_only
+from pytest_k8sha.core.network import api_only
 from pytest_k8sha.extension import Inconclusive, UsageError
 
 SECRET_HEADERS = ("Authorization", "X-Amz-Security-Token")

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.quantity import format_quantity, is_quantity, parse
+from pytest_k8sha.core.kubernetes.quantity import format_quantity, is_quantity, parse
 from pytest_k8sha.extension import (
     Cause,
     Problem,

@@ -11,7 +11,7 @@ from pytest_k8sha.disaster_recovery.databases.client_session import ClientSessio
 from pytest_k8sha.extension import Inconclusive, K8shaError, SqlRefused
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.exec_session import ExecSession
+    from pytest_k8sha.clusters.kube.streaming.exec_session import ExecSession
     from pytest_k8sha.extension import Object, Server
 
 LOGIN = Path(__file__).with_name("login.sh").read_text()

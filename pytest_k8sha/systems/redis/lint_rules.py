@@ -7,7 +7,7 @@ from pytest_k8sha.extension import Container, Finding, Image, LintRules, lint_ru
 from pytest_k8sha.rules.lint.containers import memory
 from pytest_k8sha.rules.lint.containers.settings import setting
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES
-from pytest_k8sha.rules.lint.system_rules import Dump, Server, base_lacks
+from pytest_k8sha.rules.lint.for_systems.system_rules import Dump, Server, base_lacks
 
 REDIS = ("redis-server", "redis-cli")
 VALKEY = ("valkey-server", "valkey-cli")

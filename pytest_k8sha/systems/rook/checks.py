@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.durations import seconds
 from pytest_k8sha.extension import Cause, NotEvaluated, Problem, check, redact_text
 from pytest_k8sha.rules.workloads.model import age
-from pytest_k8sha.suites.availability.storage import (
+from pytest_k8sha.suites.availability.stateful.storage import (
     COPIES,
     REDUNDANCY_CONTROLS,
     Storage,

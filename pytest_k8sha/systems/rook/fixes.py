@@ -6,11 +6,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import changes
-from pytest_k8sha.clusters.kube.objects import is_ready, is_serving
+from pytest_k8sha.core.kubernetes import taints
+from pytest_k8sha.core.kubernetes.objects import is_ready, is_serving
 from pytest_k8sha.extension import Fix, labels_of, value_at
 from pytest_k8sha.rules.workloads.resource_checks import describe_patch
-from pytest_k8sha.rules.workloads.scheduler import node_affinity, taints
-from pytest_k8sha.suites.availability.storage import COPIES
+from pytest_k8sha.rules.workloads.scheduler import node_affinity
+from pytest_k8sha.suites.availability.stateful.storage import COPIES
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Object, Problem

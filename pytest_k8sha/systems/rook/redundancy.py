@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Problem
-from pytest_k8sha.suites.availability.storage import COPIES
+from pytest_k8sha.suites.availability.stateful.storage import COPIES
 from pytest_k8sha.systems.rook.fixes import DAEMONS
 
 if TYPE_CHECKING:

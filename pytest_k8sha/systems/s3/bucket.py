@@ -9,7 +9,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
-from pytest_k8sha.core import api_only, clock
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.network import api_only
 from pytest_k8sha.disaster_recovery.backup.files import below
 from pytest_k8sha.extension import EnvironmentFailure, Inconclusive
 from pytest_k8sha.faults.probes.interval import Interval

@@ -10,8 +10,8 @@ from itertools import pairwise
 from statistics import median
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.timestamps import hours
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.kubernetes.timestamps import hours
 from pytest_k8sha.core.reason_code import MissingPrerequisite, ReasonCode
 from pytest_k8sha.extension import Cause, Inconclusive, check
 from pytest_k8sha.faults.probes.interval import Interval

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from functools import partial
 
-from pytest_k8sha.clusters.kube.quantity import is_quantity, parse
+from pytest_k8sha.core.kubernetes.quantity import is_quantity, parse
 from pytest_k8sha.extension import (
     Cause,
     NotEvaluated,

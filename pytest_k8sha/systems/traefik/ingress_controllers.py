@@ -17,7 +17,7 @@ from pytest_k8sha.extension import (
     RequestError,
     annotations_of,
 )
-from pytest_k8sha.rules.workloads.ingresses import RULE, Controllers, controller_of
+from pytest_k8sha.rules.workloads.networking.ingresses import RULE, Controllers, controller_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Object

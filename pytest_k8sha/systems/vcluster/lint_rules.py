@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.selectors import required_labels
+from pytest_k8sha.core.kubernetes.selectors import required_labels
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.extension import (
     FieldPath,
@@ -20,8 +20,8 @@ from pytest_k8sha.extension import (
 )
 from pytest_k8sha.rules.lint.engine.documents import TWICE
 from pytest_k8sha.rules.lint.engine.finding import moved, source_of
-from pytest_k8sha.rules.lint.guest_rules import at
-from pytest_k8sha.rules.lint.mistakes import IGNORED
+from pytest_k8sha.rules.lint.for_systems.guest_rules import at
+from pytest_k8sha.rules.lint.for_systems.mistakes import IGNORED
 from pytest_k8sha.systems.vcluster import values
 
 if TYPE_CHECKING:

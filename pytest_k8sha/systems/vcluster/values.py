@@ -23,7 +23,7 @@ from pytest_k8sha.extension import (
     lint_rule,
 )
 from pytest_k8sha.rules.lint.engine.structure import describe_type
-from pytest_k8sha.rules.lint.guest_rules import NOT_CONFINED
+from pytest_k8sha.rules.lint.for_systems.guest_rules import NOT_CONFINED
 
 INVALID = Rule(
     "LNT-090",

@@ -15,8 +15,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from pytest_k8sha.clusters.kube.timestamps import seconds_of
 from pytest_k8sha.core.errors import FileProblem
+from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.disaster_recovery.backup.manifests import archive
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key, without_computed_endpoints
 from pytest_k8sha.extension import FileProblems, Inconclusive, ObjectRef, labels_of

@@ -7,8 +7,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import normalize
-from pytest_k8sha.clusters.kube.timestamps import seconds_of
 from pytest_k8sha.core import commands
+from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.plan_file import duration
 from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
 from pytest_k8sha.disaster_recovery.backup.manifests import completeness
@@ -21,7 +21,7 @@ from pytest_k8sha.extension import (
     redact_text,
     value_at,
 )
-from pytest_k8sha.faults.probes import control_plane
+from pytest_k8sha.faults.probes.cluster_health import control_plane
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import check_age
 from pytest_k8sha.rules.judge import about

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.extension import labels_of, name_of, owner_of, value_at
-from pytest_k8sha.rules.workloads.containers import image_tag
+from pytest_k8sha.rules.workloads.pod_specs.containers import image_tag
 from pytest_k8sha.rules.workloads.state import program_of
 
 if TYPE_CHECKING:

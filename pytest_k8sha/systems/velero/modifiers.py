@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, Self
 from pydantic import BeforeValidator, Field, field_validator, model_validator
 
 from pytest_k8sha.clusters.kube.manifests import parse
-from pytest_k8sha.clusters.kube.patches import Step, apply_step, merge
+from pytest_k8sha.core.kubernetes.patches import Step, apply_step, merge
 from pytest_k8sha.core.plan_file import Part
 from pytest_k8sha.core.yaml_io.models import load as typed
 from pytest_k8sha.extension import selects

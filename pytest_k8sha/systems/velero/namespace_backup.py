@@ -6,7 +6,7 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters import undo
+from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.clusters.run import LIFETIME
 from pytest_k8sha.clusters.verbs import conditions
 from pytest_k8sha.clusters.verbs.references import ObjectName

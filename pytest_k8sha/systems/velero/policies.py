@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal
 
 from pydantic import Field, field_validator
 
-from pytest_k8sha.clusters.kube.quantity import parse
+from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.core.plan_file import Part
 from pytest_k8sha.core.yaml_io.models import load_text as typed_text
 from pytest_k8sha.extension import FileProblems, Inconclusive, labels_of

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local import ports
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import StartFailed
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.extension import (
     Impact,

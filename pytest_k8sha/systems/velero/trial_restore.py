@@ -8,12 +8,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.clusters.cleanup.volume_cleanup import release_all
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.clusters.kube.timestamps import seconds_of
 from pytest_k8sha.clusters.kube.watch import watch
 from pytest_k8sha.clusters.providers.local import sealing
-from pytest_k8sha.clusters.volume_cleanup import release_all
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
 from pytest_k8sha.disaster_recovery.backup.manifests import completeness
 from pytest_k8sha.disaster_recovery.backup.outcome.waiting import await_outcome

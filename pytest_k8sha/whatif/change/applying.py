@@ -15,15 +15,15 @@ from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.changes import tools_of
-from pytest_k8sha.clusters.kube.objects import labels_of, name_of, value_at
 from pytest_k8sha.clusters.providers.twin import redaction
 from pytest_k8sha.clusters.providers.twin.changeable import with_valid_data, without_delay
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS, DEFINITIONS
 from pytest_k8sha.core.errors import ApiError, KindNotServed
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.multicluster.drift import untracked
-from pytest_k8sha.rules.workloads.admission_requests import Request
+from pytest_k8sha.rules.workloads.admission.admission_requests import Request
 from pytest_k8sha.whatif.change import fields, merging, recreation
 from pytest_k8sha.whatif.change.effects import (
     SERVED_ELSEWHERE,

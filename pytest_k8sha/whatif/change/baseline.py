@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import owner_of, value_at
+from pytest_k8sha.core.kubernetes.objects import owner_of, value_at
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.rules.workloads import budgets
+from pytest_k8sha.rules.workloads.disruptions import budgets
 from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.whatif import verdicts
 from pytest_k8sha.whatif.outcomes import FENCING

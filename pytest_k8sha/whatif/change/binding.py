@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of, name_of
+from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, name_of
 from pytest_k8sha.rules.workloads.model import ZONE
 from pytest_k8sha.whatif.change.manifests import Key
 

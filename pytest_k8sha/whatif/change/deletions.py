@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import is_terminated, owner_of, value_at
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import is_terminated, owner_of, value_at
 from pytest_k8sha.whatif.change.effects import harmful, of_object
 from pytest_k8sha.whatif.change.manifests import Key
 

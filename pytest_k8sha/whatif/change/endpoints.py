@@ -6,9 +6,9 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import is_serving, labels_of
-from pytest_k8sha.clusters.kube.selectors import covers
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import is_serving, labels_of
+from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.rules.tenancy.network.cluster_view import containers
 from pytest_k8sha.whatif.change.effects import harmful
 from pytest_k8sha.whatif.change.manifests import Key

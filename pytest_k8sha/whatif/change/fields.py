@@ -10,10 +10,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import group_of
 from pytest_k8sha.clusters.providers.twin import redaction
 from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
+from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.core.text import one_line
 from pytest_k8sha.whatif.change import merging
 

@@ -6,10 +6,11 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.clusters.kube import manifests, names
-from pytest_k8sha.clusters.kube.objects import group_of
+from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
 from pytest_k8sha.core.errors import FileProblem, FileProblems
+from pytest_k8sha.core.kubernetes import names
+from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.yaml_io import documents, encoding
 from pytest_k8sha.whatif.change.chart_output import Comments

@@ -11,8 +11,8 @@ import copy
 import json
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, value_at
 from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
+from pytest_k8sha.core.kubernetes.objects import annotations_of, value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object

@@ -6,8 +6,8 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:

@@ -8,9 +8,9 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import TYPE_CHECKING, TypeVar
 
-from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.clusters.providers.twin.definitions import with_schemas
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.whatif import scenarios, sweep
 from pytest_k8sha.whatif.change import (

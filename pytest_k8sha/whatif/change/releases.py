@@ -13,8 +13,8 @@ from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.clusters.kube.changes import tools_of
-from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of
 from pytest_k8sha.whatif.change import merging
 from pytest_k8sha.whatif.change.chart_output import Origin, origin_of
 from pytest_k8sha.whatif.change.effects import harmful

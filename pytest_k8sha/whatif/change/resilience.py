@@ -7,8 +7,8 @@ from contextlib import closing
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.finding import Finding, Location
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.whatif import outcomes, scenarios, sweep, verdicts
 from pytest_k8sha.whatif.change import baseline

@@ -7,10 +7,14 @@ from collections.abc import Collection, Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.core.finding import Finding, Subject
-from pytest_k8sha.rules.workloads.new_nodes import NewNodes
-from pytest_k8sha.rules.workloads.pod_references import CLUSTER_SCOPED, Reference, references
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.rules.workloads.cluster_nodes.new_nodes import NewNodes
+from pytest_k8sha.rules.workloads.pod_specs.pod_references import (
+    CLUSTER_SCOPED,
+    Reference,
+    references,
+)
 from pytest_k8sha.rules.workloads.restarts import kubelet
 from pytest_k8sha.whatif import unschedulable
 from pytest_k8sha.whatif.change import settling

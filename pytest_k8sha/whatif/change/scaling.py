@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import group_of, value_at
+from pytest_k8sha.core.kubernetes.objects import group_of, value_at
 from pytest_k8sha.whatif.change.effects import harmful
 from pytest_k8sha.whatif.change.manifests import Key
 from pytest_k8sha.whatif.change.releases import Upgrade, release_of

@@ -6,7 +6,9 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import (
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.kubernetes.objects import (
     condition,
     is_being_deleted,
     is_ready,
@@ -16,8 +18,6 @@ from pytest_k8sha.clusters.kube.objects import (
     owner_of,
     value_at,
 )
-from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.wait import report_wait
 from pytest_k8sha.rules.workloads.workload import KINDS
 from pytest_k8sha.whatif.change import binding

@@ -7,10 +7,10 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import owner_of
 from pytest_k8sha.core.finding import Finding, Subject
+from pytest_k8sha.core.kubernetes.objects import owner_of
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.workloads.updates import rollout
+from pytest_k8sha.rules.workloads.disruptions.updates import rollout
 from pytest_k8sha.whatif import unread_resources
 from pytest_k8sha.whatif.change.manifests import Key, index
 from pytest_k8sha.whatif.replicas import Replica, Source

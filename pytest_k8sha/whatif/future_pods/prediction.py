@@ -8,13 +8,13 @@ from enum import StrEnum
 from functools import partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.rules.workloads import scale_to_zero
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.rules.workloads.restarts import next_pods
 from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod
 from pytest_k8sha.rules.workloads.restarts.placement import DEFAULT_SCHEDULERS
+from pytest_k8sha.rules.workloads.scaling import scale_to_zero
 from pytest_k8sha.whatif.replicas import Replica
 
 if TYPE_CHECKING:

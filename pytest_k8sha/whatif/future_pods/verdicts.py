@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import labels_of
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.text import listed
-from pytest_k8sha.rules.workloads.new_nodes import NewNodes
+from pytest_k8sha.rules.workloads.cluster_nodes.new_nodes import NewNodes
 from pytest_k8sha.rules.workloads.restarts import pod_security
 from pytest_k8sha.rules.workloads.restarts.admission import ENFORCE
 from pytest_k8sha.rules.workloads.restarts.anti_affinity import AntiAffinity, later_runs

@@ -12,9 +12,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube import quantity
-from pytest_k8sha.clusters.kube.objects import condition, value_at
-from pytest_k8sha.rules.workloads import pod_resources
+from pytest_k8sha.core.kubernetes import pod_resources, quantity
+from pytest_k8sha.core.kubernetes.objects import condition, value_at
 from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:

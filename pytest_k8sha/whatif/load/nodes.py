@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from functools import cache
 from typing import TYPE_CHECKING, Literal
 
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
-from pytest_k8sha.rules.workloads import pod_resources
+from pytest_k8sha.core.kubernetes import pod_resources
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.whatif.outcomes import ScenarioOutcome, WorkloadEffect

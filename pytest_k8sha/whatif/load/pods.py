@@ -8,8 +8,8 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.clusters.kube.objects import name_of
-from pytest_k8sha.rules.workloads import pod_resources
+from pytest_k8sha.core.kubernetes import pod_resources
+from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ from pytest_k8sha.whatif import scenarios
 from pytest_k8sha.whatif.outages.model import Outage, Running, some
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.node_autoscalers import NodeAutoscaler
+    from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import NodeAutoscaler
     from pytest_k8sha.whatif.replicas import Replica, Source
     from pytest_k8sha.whatif.sweep import Sweep
 

@@ -8,13 +8,13 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.dependencies.graph import parts_of
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.pod_resources import containers
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.workloads import remedies
 from pytest_k8sha.rules.workloads.inventory import is_judged
-from pytest_k8sha.rules.workloads.pod_resources import containers
 from pytest_k8sha.rules.workloads.purposes import purposes
 from pytest_k8sha.rules.workloads.restarts.registries import parse
 from pytest_k8sha.rules.workloads.workload import long_running

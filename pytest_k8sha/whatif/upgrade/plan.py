@@ -6,15 +6,15 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import (
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import (
     condition,
     controller,
     group_of,
     is_terminated,
     value_at,
 )
-from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.whatif.upgrade.versions import minor_of
 

@@ -6,8 +6,8 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator
 
-from pytest_k8sha.clusters.kube.objects import is_terminated, name_of
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import is_terminated, name_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.workloads.workload import long_running

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.whatif.upgrade.plan import STORAGE, WORKLOADS, Upgrade
 
 if TYPE_CHECKING:

@@ -22,16 +22,23 @@ from pytest_k8sha.core.errors import (
     UsageError,
 )
 from pytest_k8sha.core.model import Impact, Run, Verdict
-from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.lock import ClusterLock, Locked
-from pytest_k8sha.faults.probes import canary, control_plane, failure_domains, transition
+from pytest_k8sha.faults.probes.cluster_health import (
+    canary,
+    control_plane,
+    failure_domains,
+    transition,
+)
 from pytest_k8sha.faults.probes.sample import Outcome
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads import inventory, spread
-from pytest_k8sha.suites.availability import eviction, leader_election
-from pytest_k8sha.suites.availability import pod_rescheduling as losing
+from pytest_k8sha.rules.workloads import inventory
+from pytest_k8sha.rules.workloads.pod_placement import spread
+from pytest_k8sha.suites.availability.control_plane import leader_election
+from pytest_k8sha.suites.availability.disruptions import eviction
+from pytest_k8sha.suites.availability.disruptions import pod_rescheduling as losing
 from tests.integration.helpers import local_clusters
 
 if TYPE_CHECKING:

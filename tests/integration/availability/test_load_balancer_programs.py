@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import yaml
 
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from tests.load_balancer_samples import CHANGES, GOOD, changed
 from tests.third_party import program

@@ -10,20 +10,26 @@ import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.model import Run, Verdict
-from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.safety import journal
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.engines.nodes import NodesEngine
-from pytest_k8sha.faults.probes import canary, traffic_thresholds
-from pytest_k8sha.faults.probes.state_recorder import StateRecorder
+from pytest_k8sha.faults.probes import traffic_thresholds
+from pytest_k8sha.faults.probes.cluster_health import canary
+from pytest_k8sha.faults.probes.cluster_health.state_recorder import StateRecorder
 from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads.inventory import read
 from pytest_k8sha.rules.workloads.model import Inventory, Workload, is_serving
-from pytest_k8sha.suites.availability import draining, pod_loss, replica_loss, rolling_update
 from pytest_k8sha.suites.availability.broken_workloads import BrokenWorkloads, failure_of
-from pytest_k8sha.suites.availability.power_loss import CHOOSERS, PowerLosses
+from pytest_k8sha.suites.availability.disruptions import (
+    draining,
+    pod_loss,
+    replica_loss,
+    rolling_update,
+)
+from pytest_k8sha.suites.availability.disruptions.power_loss import CHOOSERS, PowerLosses
 from tests import detection
 from tests.beside import served
 from tests.integration.helpers import quotas

@@ -12,13 +12,13 @@ import yaml
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.model import Run
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.multicluster.api_balancers import BalancerPlan
 from pytest_k8sha.reports import load
 from pytest_k8sha.rules import mutants
-from pytest_k8sha.suites.availability.virtual_address import BalancerHosts
+from pytest_k8sha.suites.availability.control_plane.virtual_address import BalancerHosts
 from pytest_k8sha.systems import keepalived
 from tests import detection
 from tests.integration.helpers import balancer_rig

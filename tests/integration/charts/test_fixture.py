@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 from tests.integration.helpers import release_charts as charts
 from tests.integration.helpers.commands import COMMAND_TIMEOUT, Home
 

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import FileProblems, K8shaError, ProgramFailed
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.systems.helm.charts import render
 from pytest_k8sha.systems.helm.releases import values
 from pytest_k8sha.systems.helm.releases.sources import resolve

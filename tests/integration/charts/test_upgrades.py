@@ -9,8 +9,9 @@ from datetime import timedelta
 
 import pytest
 
-from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.systems.helm.upgrades.notes import SIMULATED
 from tests import detection

@@ -246,7 +246,7 @@ def test_denials_are_attributed_and_errors_are_not(east: Cluster, space: str) ->
 
 def test_many_threads_share_a_client(east: Cluster) -> None:
     """400 reads by 8 threads all succeed, while exec is refused or fails on connections of its own."""
-    from pytest_k8sha.clusters.kube.execute import execute
+    from pytest_k8sha.clusters.kube.streaming.execute import execute
 
     errors: list[BaseException] = []
 

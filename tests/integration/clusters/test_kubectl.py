@@ -16,9 +16,9 @@ import yaml
 
 from pytest_k8sha.clusters.kube import kubeconfig
 from pytest_k8sha.clusters.kube.client import Client
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.model import Impact, Run
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.guard import Guard
 from tests.integration.helpers import login_server
 from tests.integration.helpers.kubectl_program import kubectl  # noqa: F401

@@ -14,7 +14,7 @@ import pytest
 from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.model import Impact
-from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.wait import eventually
 from tests.integration.helpers.local_clusters import (
     Made,

@@ -18,9 +18,9 @@ from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.clusters.providers.local import provider as provider_module
 from pytest_k8sha.clusters.providers.local.control import Control
 from pytest_k8sha.clusters.providers.local.startup import Startup
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import EnvironmentFailure, ProgramUnavailable, StartFailed
-from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.runtime import processes
+from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.safety import journal
 from pytest_k8sha.core.wait import eventually
 from tests.integration.helpers.local_clusters import (

@@ -10,7 +10,7 @@ import pytest
 from pytest_k8sha.clusters.providers.local.commands import PROGRAMS
 from pytest_k8sha.clusters.providers.local.programs import Finder
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
-from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES, Settings
 from tests.beside import served
 from tests.integration.helpers.local_clusters import client_of, is_ready, make

@@ -10,15 +10,15 @@ import yaml
 
 from pytest_k8sha import reports
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.model import Impact, Verdict
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.engines.control_plane import MembersEngine
 from pytest_k8sha.faults.chaos.spec import order
-from pytest_k8sha.faults.probes import control_plane
+from pytest_k8sha.faults.probes.cluster_health import control_plane
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability import api_servers, leader_election
+from pytest_k8sha.suites.availability.control_plane import api_servers, leader_election
 from tests import no_unshare
 from tests.integration.helpers.commands import COMMAND, COMMAND_TIMEOUT, Home
 

@@ -16,11 +16,11 @@ from pytest_k8sha.cli.app import app
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.spec import TenantOrder
 from pytest_k8sha.core.model import LABEL_OWNER, LABEL_RUN, Run
-from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.reports import missing_rights
 from pytest_k8sha.reports.findings import offenders
+from pytest_k8sha.reports.not_checked import missing_rights
 from pytest_k8sha.reports.threshold import is_open
 from pytest_k8sha.rules.tenancy.models.registry import Models
 from tests.integration.helpers import s3

@@ -12,7 +12,7 @@ import yaml
 from kubernetes import config, dynamic
 
 from pytest_k8sha import reports
-from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports.findings import offenders

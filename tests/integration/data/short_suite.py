@@ -1,7 +1,7 @@
 """A short run that makes one of everything: what `k8sha recover` must find after a SIGKILL at any moment."""
 
 from pytest_k8sha import check, nonce
-from pytest_k8sha.clusters.kube.csr import signing_request
+from pytest_k8sha.clusters.kube.auth.csr import signing_request
 
 
 def config_map(name, data="x"):

@@ -16,8 +16,8 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.core import descriptors, processes
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.runtime import descriptors, processes
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.continuity import drill_record
 from tests.child import LIGHT

@@ -8,8 +8,8 @@ import itertools
 import boto3
 import pytest
 
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.extension import Scope
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.judge import Judge

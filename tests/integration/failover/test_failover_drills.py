@@ -16,17 +16,18 @@ from typing import Any
 import pytest
 import yaml
 
+from pytest_k8sha.clusters.cleanup.recover import recover
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.identity import DuplicateCluster
 from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.provisioner import ClusterProvisioner
-from pytest_k8sha.clusters.recover import recover
 from pytest_k8sha.clusters.run import RunFolder
 from pytest_k8sha.clusters.spec import from_options
-from pytest_k8sha.core import http_request, processes
 from pytest_k8sha.core.errors import ImpactRefused, ProgramUnavailable
 from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.network import http_request
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.settings import Settings

@@ -19,8 +19,9 @@ import pytest
 import yaml
 
 from pytest_k8sha.clusters.providers.local import ports
-from pytest_k8sha.core import http_request, processes
 from pytest_k8sha.core.errors import ProgramUnavailable
+from pytest_k8sha.core.network import http_request
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.failover import plan as plans
 from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server

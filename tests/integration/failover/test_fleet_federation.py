@@ -21,9 +21,9 @@ import yaml
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.model import Run
-from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.runtime import processes
+from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.catalogue import Catalogue

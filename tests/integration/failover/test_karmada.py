@@ -14,9 +14,9 @@ import pytest
 import yaml
 
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.clusters.kube.objects import is_being_deleted, name_of
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.disaster_recovery.multicluster import propagation
 from pytest_k8sha.disaster_recovery.multicluster.engines import take
 from pytest_k8sha.disaster_recovery.multicluster.federation import Plan

@@ -13,8 +13,8 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.kube.objects import condition, name_of, value_at
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.objects import condition, name_of, value_at
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.multicluster.engines import take
@@ -22,8 +22,8 @@ from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
 from pytest_k8sha.disaster_recovery.multicluster.hub import Placement
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.lint import files
 from pytest_k8sha.rules.lint.linter import lint
+from pytest_k8sha.rules.lint.sources import files
 from pytest_k8sha.suites.failover import federation_trials
 from pytest_k8sha.systems.ocm import SYSTEM
 from pytest_k8sha.systems.ocm.checks import check_settings, check_status

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha.clusters.providers.local.control import Control
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from tests.beside import served
 from tests.child import heeding

@@ -10,19 +10,19 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.clusters import recover
+from pytest_k8sha.clusters.cleanup import recover
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.control import Control
 from pytest_k8sha.clusters.providers.registry import Registry
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.model import Run
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos import lock
 from pytest_k8sha.faults.chaos.engines.control_plane import steady
-from pytest_k8sha.faults.probes import canary
-from pytest_k8sha.suites.availability.node_loss import OUT_OF_SERVICE
-from pytest_k8sha.suites.availability.rollouts import STAMP
+from pytest_k8sha.faults.probes.cluster_health import canary
+from pytest_k8sha.suites.availability.disruptions.node_loss import OUT_OF_SERVICE
+from pytest_k8sha.suites.availability.disruptions.rollouts import STAMP
 from pytest_k8sha.suites.undo_handlers import WAYS
 
 if TYPE_CHECKING:
@@ -70,11 +70,12 @@ import signal
 from dataclasses import asdict
 from types import SimpleNamespace
 from pytest_k8sha.faults.chaos.engines.nodes import NodesEngine
-from pytest_k8sha.suites.availability import data_persistence, node_loss
-from pytest_k8sha.faults.probes.state_recorder import StateRecorder
-from pytest_k8sha.suites.availability.rolling_update import RolloutManager
-from pytest_k8sha.clusters.undo_names import MARK
-from pytest_k8sha.clusters import undo
+from pytest_k8sha.suites.availability.stateful import data_persistence
+from pytest_k8sha.suites.availability.disruptions import node_loss
+from pytest_k8sha.faults.probes.cluster_health.state_recorder import StateRecorder
+from pytest_k8sha.suites.availability.disruptions.rolling_update import RolloutManager
+from pytest_k8sha.clusters.cleanup.undo_names import MARK
+from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.rules.workloads.model import Workload
 
 node, space = sys.argv[1:]

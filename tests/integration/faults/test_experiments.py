@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from pytest_k8sha import availability
-from pytest_k8sha.clusters import undo
+from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube.etcd import Etcd
 from pytest_k8sha.core import clock
@@ -32,9 +32,9 @@ from pytest_k8sha.faults.chaos.engines.registry import engine_for
 from pytest_k8sha.faults.chaos.experiment import Aborted, Experiment, NotRecovered
 from pytest_k8sha.faults.chaos.preflight import Refused
 from pytest_k8sha.faults.chaos.spec import ExperimentSpec, order
-from pytest_k8sha.faults.probes.control_plane import LEADERS
+from pytest_k8sha.faults.probes.cluster_health.control_plane import LEADERS
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability import (
+from pytest_k8sha.suites.availability.control_plane import (
     control_plane_loss,
     control_plane_thresholds,
     leader_election,

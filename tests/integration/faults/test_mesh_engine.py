@@ -18,7 +18,7 @@ from pytest_k8sha.faults.chaos.engine import Observation, Plan
 from pytest_k8sha.faults.chaos.experiment import Experiment
 from pytest_k8sha.faults.chaos.manifests import spec_from_manifest as as_order
 from pytest_k8sha.faults.chaos.preflight import Refused
-from pytest_k8sha.faults.probes import canary
+from pytest_k8sha.faults.probes.cluster_health import canary
 from pytest_k8sha.systems.chaos_mesh import build
 from pytest_k8sha.systems.chaos_mesh.build import Selected
 from pytest_k8sha.systems.chaos_mesh.engine import ABORTED, ChaosMesh

@@ -19,7 +19,7 @@ from pytest_k8sha.clusters.kube.resources import Resource
 from pytest_k8sha.core.errors import ApiError, Inconclusive
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.probes import canary
+from pytest_k8sha.faults.probes.cluster_health import canary
 from pytest_k8sha.rules.tenancy.tenant import Persona
 from pytest_k8sha.systems.chaos_mesh import controller_lease, install
 from pytest_k8sha.systems.chaos_mesh.forced_recovery import FAILED_INJECTION_TIMEOUTS as HOPELESS

@@ -10,7 +10,7 @@ import pytest
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.core.model import Run
-from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.safety import journal
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.engine import Observation
@@ -19,7 +19,7 @@ from pytest_k8sha.faults.chaos.engines.registry import engine_for
 from pytest_k8sha.faults.chaos.experiment import Aborted, Blocked, Experiment, NotRecovered
 from pytest_k8sha.faults.chaos.preflight import Refused
 from pytest_k8sha.faults.chaos.spec import ExperimentSpec, order
-from pytest_k8sha.faults.probes import canary
+from pytest_k8sha.faults.probes.cluster_health import canary
 from pytest_k8sha.rules.workloads.inventory import read
 from pytest_k8sha.rules.workloads.model import is_ready, is_serving
 from tests.integration.helpers import quotas

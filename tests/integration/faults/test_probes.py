@@ -15,9 +15,10 @@ import pytest
 
 from benchmarks.outages import KINDS, Server
 from benchmarks.probes import prove, reading
-from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, UsageError, WaitTimeout
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety import journal as journals
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.availability import availability

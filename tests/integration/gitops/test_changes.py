@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha.clusters.kube.objects import condition, is_being_deleted, name_of, value_at
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.kubernetes.objects import condition, is_being_deleted, name_of, value_at
 from pytest_k8sha.core.model import Verdict, nonce
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports import load
 from pytest_k8sha.reports.model import Result

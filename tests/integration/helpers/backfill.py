@@ -6,7 +6,9 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from pytest_k8sha.core import clock, http_request, processes
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.network import http_request
+from pytest_k8sha.core.runtime import processes
 from tests.integration.helpers.monitoring_rig import Programs, program, responds
 
 STEP = 120

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from tests.mutants.fleets import relay
 from tests.third_party import program

@@ -16,8 +16,8 @@ import psutil
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.base import STATE_FILE, ClusterState
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.model import LABEL_RUN, Impact, Run
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from tests.mutants.fleets import await_leaders
 

@@ -19,15 +19,15 @@ import pytest
 import yaml
 
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.kube.objects import condition, name_of
 from pytest_k8sha.clusters.providers.local.certs import Authority, write
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.provisioner import ClusterProvisioner
 from pytest_k8sha.clusters.spec import from_file
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.kubernetes.objects import condition, name_of
 from pytest_k8sha.core.model import Run
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.multicluster.engines import take

@@ -15,12 +15,12 @@ from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.spec import TenantOrder
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.plugin import inline_checks
+from pytest_k8sha.plugin.fixture_support import inline_checks
 from pytest_k8sha.reports import load
 from pytest_k8sha.reports.model import Result
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.lint import files
 from pytest_k8sha.rules.lint.linter import lint
+from pytest_k8sha.rules.lint.sources import files
 from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.rules.tenancy.guests.model import Guest
 from pytest_k8sha.rules.tenancy.models.registry import Models

@@ -14,7 +14,7 @@ from pytest_k8sha.clusters.providers.base import ClusterState, Request
 from pytest_k8sha.clusters.providers.local.control import Control
 from pytest_k8sha.clusters.providers.local.nodes import connect
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
-from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.settings import Settings
 
@@ -105,7 +105,7 @@ def owner_script(base: Path, name: str, *, kept: bool = False) -> list[str]:
     owner = "None" if kept else "ProcessId.own()"
     code = (
         "import sys; from pathlib import Path\n"
-        "from pytest_k8sha.core.processes import ProcessId\n"
+        "from pytest_k8sha.core.runtime.processes import ProcessId\n"
         "from tests.integration.helpers.local_clusters import make, provider_in\n"
         "base = Path(sys.argv[1])\n"
         "print('starting', flush=True)\n"

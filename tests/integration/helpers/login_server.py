@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 from pytest_k8sha.clusters.providers.local import certs
-from pytest_k8sha.core import descriptors
+from pytest_k8sha.core.runtime import descriptors
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -11,7 +11,7 @@ from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.core.model import Run, nonce
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.probes import canary
+from pytest_k8sha.faults.probes.cluster_health import canary
 from pytest_k8sha.rules.workloads.model import is_serving
 from pytest_k8sha.systems.chaos_mesh import embedded_experiments, install
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import GROUP

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.clusters.kube.objects import condition, name_of
 from pytest_k8sha.clusters.providers.local.certs import Authority, write
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.kubernetes.objects import condition, name_of
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.multicluster.engines import take
 from pytest_k8sha.systems.ocm.lint_rules import CLUSTER, WORK

@@ -18,7 +18,7 @@ import yaml
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.certs import Authority, write
-from pytest_k8sha.core import descriptors, processes
+from pytest_k8sha.core.runtime import descriptors, processes
 from pytest_k8sha.rules.tenancy.admission_rules import API
 from tests.boundary.sitecustomize import is_inside
 

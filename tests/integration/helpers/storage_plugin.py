@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.suites.availability.storage import Storage
+from pytest_k8sha.suites.availability.stateful.storage import Storage
 
 PLUGIN_CRDS = bundled("fixtures", "crds", "storage-systems.yaml")
 

@@ -21,10 +21,11 @@ from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.certs import Authority, write
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.clusters.spec import TenantOrder
-from pytest_k8sha.core import processes, yaml_io
+from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.model import Run, nonce
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.plugin import inline_checks
+from pytest_k8sha.plugin.fixture_support import inline_checks
 from pytest_k8sha.reports import load
 from pytest_k8sha.reports.model import Result
 from pytest_k8sha.rules.judge import Judge

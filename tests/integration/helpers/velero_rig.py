@@ -16,10 +16,10 @@ import yaml
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup import plan
 from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan

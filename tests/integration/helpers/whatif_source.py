@@ -12,7 +12,7 @@ from tests.integration.helpers.commands import Home
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.core.processes import Completed
+    from pytest_k8sha.core.runtime.processes import Completed
 
 ZONES = "AVL-WIF-001"
 PROD = "--cluster=prod=context:source"

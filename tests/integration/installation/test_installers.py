@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 from tests.third_party import program
 
 ROOT = Path(__file__).parents[3]

@@ -14,7 +14,7 @@ from packaging import tags
 from packaging.markers import Marker
 from packaging.utils import parse_wheel_filename
 
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 from tests.third_party import program
 
 ROOT = Path(__file__).parents[3]

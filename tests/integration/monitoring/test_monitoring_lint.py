@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 from tests.integration.helpers.monitoring_rig import program
 from tests.unit.systems.prometheus import configuration_cases, rule_cases
 from tests.unit.systems.thanos.flag_cases import DOES_NOT_START

@@ -17,7 +17,8 @@ import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 
-from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from tests.unit import report_sample
 from tests.unit.core.safety.sample_record import ANCHOR, LINES, RECORD, problems

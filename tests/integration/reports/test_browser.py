@@ -5,7 +5,7 @@ from __future__ import annotations
 import socket
 from pathlib import Path
 
-from pytest_k8sha.core import descriptors
+from pytest_k8sha.core.runtime import descriptors
 from tests.integration.helpers.browser import (
     PHONE,
     Visitor,

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 from tests.child import LIGHT
 from tests.integration.helpers.browser import (
     PHONE,

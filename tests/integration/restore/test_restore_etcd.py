@@ -12,23 +12,23 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.clusters.cleanup.recover import recover
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import etcd as kube_etcd
 from pytest_k8sha.clusters.kube.etcd import KeyValue
 from pytest_k8sha.clusters.providers.local import sealing
 from pytest_k8sha.clusters.providers.registry import Registry
-from pytest_k8sha.clusters.recover import recover
 from pytest_k8sha.clusters.run import RunFolder
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
 from pytest_k8sha.core.model import Impact, Verdict
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety import journal
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Backup, Key
 from pytest_k8sha.disaster_recovery.backup.manifests.restore import restore
 from pytest_k8sha.disaster_recovery.backup.plan import EtcdPlan
-from pytest_k8sha.faults.probes import canary
+from pytest_k8sha.faults.probes.cluster_health import canary
 from pytest_k8sha.faults.probes.outage import Outage
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.systems.etcd import foreign_snapshot, snapshot, trial

@@ -19,8 +19,8 @@ import yaml
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.model import Run, Verdict
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.redact import Redactor
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup.manifests import backup, restore

@@ -8,8 +8,8 @@ from contextlib import ExitStack
 import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import Run
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup.manifests import restore, verification

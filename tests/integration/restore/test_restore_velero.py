@@ -18,10 +18,10 @@ import yaml
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.clusters.kube.objects import is_being_deleted
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted
 from pytest_k8sha.core.model import Run, Verdict, nonce
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup import plan

@@ -17,7 +17,7 @@ from pytest_k8sha.clusters.providers.local.commands import PROGRAMS
 from pytest_k8sha.clusters.providers.local.programs import Finder
 from pytest_k8sha.core.clock import epoch
 from pytest_k8sha.core.model import Run
-from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.settings import Settings
 from tests.integration.helpers.local_clusters import make, provider_in
 from tests.integration.rules.helpers.control_plane import ControlPlane

@@ -10,13 +10,14 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.core.kubernetes.quota_scopes import PodTraits
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.denial import LIMITS, POD_SECURITY, POLICY, QUOTA
-from pytest_k8sha.rules.tenancy import admission_rules, pod_variants, resource_limits
-from pytest_k8sha.rules.tenancy.quota_scopes import PodTraits
+from pytest_k8sha.rules.tenancy import admission_rules, pod_variants
+from pytest_k8sha.rules.tenancy.resource_usage import resource_limits
 from pytest_k8sha.rules.tenancy.tenant import Tenant
-from pytest_k8sha.rules.workloads import containers
 from pytest_k8sha.rules.workloads.model import HOST, Inventory, Workload
+from pytest_k8sha.rules.workloads.pod_specs import containers
 from tests.integration.rules.helpers.control_plane import (
     CONTAINER,
     DEADLINE,

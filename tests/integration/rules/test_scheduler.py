@@ -5,8 +5,8 @@ from __future__ import annotations
 from functools import partial
 from random import Random
 
-from pytest_k8sha.rules.workloads import spread
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
+from pytest_k8sha.rules.workloads.pod_placement import spread
 from tests.integration.rules.helpers.control_plane import (
     ControlPlane,
     Object,

@@ -12,9 +12,11 @@ from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.preflight import pod_risks
-from pytest_k8sha.rules.workloads import budgets, references, scale_down
+from pytest_k8sha.rules.workloads import references
+from pytest_k8sha.rules.workloads.disruptions import budgets
 from pytest_k8sha.rules.workloads.model import Inventory, Workload
-from pytest_k8sha.suites.availability.eviction import evict
+from pytest_k8sha.rules.workloads.scaling import scale_down
+from pytest_k8sha.suites.availability.disruptions.eviction import evict
 from tests.integration.rules.helpers.control_plane import (
     CONTAINER,
     DEADLINE,

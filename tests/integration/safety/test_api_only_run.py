@@ -5,8 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from pytest_k8sha.core.api_only import OPTION
 from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.network.api_only import OPTION
 from pytest_k8sha.core.safety.hash_chain import read
 from tests.beside import served
 from tests.integration.helpers.commands import Home

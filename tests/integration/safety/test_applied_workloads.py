@@ -5,12 +5,12 @@ from __future__ import annotations
 import os
 import sys
 
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 
 TESTS = """
 import pytest
 from pytest_k8sha import Inconclusive
-from pytest_k8sha.plugin import inline_checks, running_test
+from pytest_k8sha.plugin.fixture_support import inline_checks, running_test
 from pytest_k8sha.faults.service_tests.faults import WorkloadFaults
 
 def deployment(name, seconds=0, paused=False, **pod):

@@ -12,9 +12,10 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 import yaml
 
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import ProgramUnavailable
-from pytest_k8sha.reports import load, pdf
+from pytest_k8sha.core.runtime import processes
+from pytest_k8sha.reports import load
+from pytest_k8sha.reports.formats import pdf
 from pytest_k8sha.rules import mutants
 from tests.beside import served
 from tests.canaries import ROOT, Canaries, filled, read

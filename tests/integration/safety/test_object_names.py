@@ -9,12 +9,13 @@ from datetime import date
 import pytest
 
 from pytest_k8sha.cli.app import NOTHING_EVALUATED
-from pytest_k8sha.clusters.kube.names import is_path_segment
 from pytest_k8sha.clusters.providers.local.nodes import connect
 from pytest_k8sha.clusters.providers.twin import snapshot_file
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.names import is_path_segment
 from pytest_k8sha.disaster_recovery.backup.manifests import backup
-from pytest_k8sha.reports import exceptions, exceptions_file
+from pytest_k8sha.reports import exceptions
+from pytest_k8sha.reports.exceptions import exceptions_file
 from pytest_k8sha.reports.findings import stable
 from tests.integration.helpers.commands import Home
 

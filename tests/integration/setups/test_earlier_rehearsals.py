@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha.core.fix import Change, Fix
-from pytest_k8sha.plugin.patch_rehearsal import lines
+from pytest_k8sha.plugin.rehearsals.patch_rehearsal import lines
 from pytest_k8sha.plugin.session import KEY
-from pytest_k8sha.suites.availability.rehearsed_losses import LAST_SWEEP
+from pytest_k8sha.suites.availability.rehearsals.rehearsed_losses import LAST_SWEEP
 from pytest_k8sha.whatif.change.patches import PatchRehearsal, Trial
 
 pytestmark = pytest.mark.k8sha_impact("observe")

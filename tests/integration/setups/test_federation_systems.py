@@ -18,8 +18,8 @@ from pytest_k8sha.disaster_recovery.multicluster.hub import HubEngine, Placement
 from pytest_k8sha.disaster_recovery.multicluster.propagation import Order
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.lint import files
 from pytest_k8sha.rules.lint.linter import lint
+from pytest_k8sha.rules.lint.sources import files
 from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.rules.system_checks import checks_by_id
 from pytest_k8sha.suites.failover.federation_sample import outage

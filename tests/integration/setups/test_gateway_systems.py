@@ -13,8 +13,8 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.meshes.mesh import MeshService
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.lint import files
 from pytest_k8sha.rules.lint.linter import lint
+from pytest_k8sha.rules.lint.sources import files
 from pytest_k8sha.systems import consul, external_dns, haproxy, keepalived, metallb, submariner
 from pytest_k8sha.systems.consul.service_meshes import Consul
 from pytest_k8sha.systems.haproxy import checks as haproxy_checks

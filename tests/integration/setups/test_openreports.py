@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.reports import openreports
+from pytest_k8sha.reports.formats import openreports
 from tests.unit.rules.lint.web_manifests import SERVICE, WEB
 
 if TYPE_CHECKING:

@@ -16,8 +16,8 @@ from pytest_k8sha.disaster_recovery.multicluster import drift
 from pytest_k8sha.reports.model import Result
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy.models.registry import Models
-from pytest_k8sha.rules.workloads import admission_requests
-from pytest_k8sha.suites.tenancy import ingresses
+from pytest_k8sha.rules.workloads.admission import admission_requests
+from pytest_k8sha.suites.tenancy.takeover import ingresses
 from tests.integration.setups.helpers.lab import Lab
 
 API = "gateway.networking.k8s.io/v1"

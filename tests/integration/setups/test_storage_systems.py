@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.clusters.kube.objects import labels_of, name_of
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.judge import Judge

@@ -9,12 +9,12 @@ import pytest
 
 from pytest_k8sha import reports
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.kube.objects import is_ready
 from pytest_k8sha.clusters.providers.twin import snapshot_file
 from pytest_k8sha.clusters.usage import model
 from pytest_k8sha.clusters.usage.options import MonitoringOptions
+from pytest_k8sha.core.kubernetes.objects import is_ready
 from pytest_k8sha.core.model import Run
-from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports.findings import offenders
 from pytest_k8sha.reports.model import ReportModel

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from pytest_k8sha.clusters.kube.list_cache import Snapshot
+from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
 from pytest_k8sha.clusters.usage import metrics_api, model, reader
 from pytest_k8sha.clusters.usage.source import UsageSource
 from pytest_k8sha.core import clock

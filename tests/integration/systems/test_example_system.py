@@ -15,8 +15,8 @@ import yaml
 
 from pytest_k8sha import reports
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.model import Impact, nonce
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.continuity import drill_record

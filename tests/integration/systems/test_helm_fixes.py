@@ -13,8 +13,9 @@ import yaml
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.clusters.providers.local.programs import Finder
-from pytest_k8sha.core import commands, processes
+from pytest_k8sha.core import commands
 from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES, Settings
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.systems.helm import post_renderer

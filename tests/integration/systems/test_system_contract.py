@@ -30,12 +30,12 @@ from pytest_k8sha.core.registry import System, systems
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup import plan
-from pytest_k8sha.plugin import inline_checks
+from pytest_k8sha.plugin.fixture_support import inline_checks
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.catalogue import SUITES
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.suites.availability.storage import Storage
+from pytest_k8sha.suites.availability.stateful.storage import Storage
 from pytest_k8sha.systems.velero.backup_checks import SCHEDULE
 from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 from tests import detection, example_system

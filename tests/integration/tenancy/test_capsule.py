@@ -11,7 +11,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.suites.tenancy import inherited_policies
+from pytest_k8sha.suites.tenancy.provisioning import inherited_policies
 from pytest_k8sha.systems.capsule import SYSTEM
 from tests.integration.helpers.tenant_operators import (
     Rig,

@@ -18,11 +18,11 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha.clusters.kube.objects import condition, name_of
-from pytest_k8sha.clusters.kube.patches import merge
 from pytest_k8sha.clusters.providers.local.certs import Authority, write
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.objects import condition, name_of
+from pytest_k8sha.core.kubernetes.patches import merge
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.tenancy.guests.access import Access

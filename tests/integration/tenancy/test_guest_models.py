@@ -20,10 +20,10 @@ import urllib3
 import yaml
 
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.clusters.spec import TenantOrder
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import Run, Verdict
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports import load
@@ -32,7 +32,8 @@ from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy.guests.access import Access
 from pytest_k8sha.rules.tenancy.guests.model import Guest
 from pytest_k8sha.rules.tenancy.models.registry import Models
-from pytest_k8sha.suites.tenancy import guest_api, lifecycle
+from pytest_k8sha.suites.tenancy.guest_clusters import guest_api
+from pytest_k8sha.suites.tenancy.provisioning import lifecycle
 from pytest_k8sha.systems import cluster_api, kamaji, kcp
 from tests import detection
 from tests.conftest import kept

@@ -9,7 +9,7 @@ import pytest
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.tenancy.admission_rules import API
-from pytest_k8sha.suites.tenancy import inherited_policies
+from pytest_k8sha.suites.tenancy.provisioning import inherited_policies
 from pytest_k8sha.systems.hnc import SYSTEM
 from tests.integration.helpers.tenant_operators import (
     Rig,

@@ -14,9 +14,9 @@ import yaml
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.clusters.providers.context import ContextProvider
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.model import Impact, Run, nonce
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.tenancy.guests.access import Access

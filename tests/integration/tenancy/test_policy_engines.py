@@ -17,7 +17,7 @@ from pytest_k8sha.clusters.spec import TenantOrder
 from pytest_k8sha.core.clock import epoch
 from pytest_k8sha.core.errors import WaitTimeout
 from pytest_k8sha.core.model import Run, Verdict
-from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import Catalogue

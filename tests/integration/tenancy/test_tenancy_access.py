@@ -17,19 +17,21 @@ from pytest_k8sha.core.model import Impact, Run, Verdict, nonce
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.tenancy import access, diagnostics, leftovers, template
+from pytest_k8sha.rules.tenancy import template
+from pytest_k8sha.rules.tenancy.failure_state import diagnostics
+from pytest_k8sha.rules.tenancy.permissions import access
 from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
-from pytest_k8sha.suites.tenancy import (
+from pytest_k8sha.suites.tenancy.admission import podsecurity
+from pytest_k8sha.suites.tenancy.fair_share import quota
+from pytest_k8sha.suites.tenancy.provisioning import leftovers, lifecycle
+from pytest_k8sha.suites.tenancy.rbac import (
     access_matrix,
     escalation,
-    hijacking,
-    lifecycle,
     pod_access,
-    podsecurity,
-    quota,
     secrets,
     visibility,
 )
+from pytest_k8sha.suites.tenancy.takeover import hijacking
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

@@ -17,21 +17,20 @@ from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.clusters.spec import TenantOrder
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.clock import epoch
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, UsageError
 from pytest_k8sha.core.model import LABEL_RUN, Impact, Run, Verdict, nonce
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.catalogue import Catalogue
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.tenancy import leftovers
 from pytest_k8sha.rules.tenancy.models.registry import Models
 from pytest_k8sha.rules.tenancy.models.tenant_crd import API, KIND
 from pytest_k8sha.rules.tenancy.tenant import Persona
-from pytest_k8sha.suites.tenancy import creation, lifecycle, tenant_object
+from pytest_k8sha.suites.tenancy.provisioning import creation, leftovers, lifecycle, tenant_object
 from tests import detection
 
 if TYPE_CHECKING:

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 import yaml
 
-from pytest_k8sha.cli.whatif import MARKDOWN
-from pytest_k8sha.clusters.kube.objects import labels_of, name_of
+from pytest_k8sha.cli.checks.whatif import MARKDOWN
 from pytest_k8sha.clusters.providers.local.programs import Finder
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES, Settings
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports import load

@@ -20,7 +20,7 @@ from tests.integration.helpers.whatif_source import PROD, ZONES, Source, deploym
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.core.processes import Completed
+    from pytest_k8sha.core.runtime.processes import Completed
 
 CHECKOUT, LEDGER = "Deployment shop/checkout", "Deployment bank/ledger"
 

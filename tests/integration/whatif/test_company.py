@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from pytest_k8sha import reports
-from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.runtime.processes import ProcessId
 from tests.integration.helpers.commands import Home
 from tests.integration.helpers.local_clusters import make, provider_in
 from tests.integration.whatif.helpers import company

@@ -11,9 +11,9 @@ import pytest
 
 from pytest_k8sha import reports
 from pytest_k8sha.clusters.dependencies.declared import declared_map
-from pytest_k8sha.clusters.kube.list_cache import Snapshot
-from pytest_k8sha.core import processes
+from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
 from pytest_k8sha.core.model import LABEL_RUN, Impact
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports.dependencies.text import block_on_hang
 from pytest_k8sha.rules.workloads.model import ZONE
@@ -149,7 +149,8 @@ def run_test(source: Source, text: str, *options: str) -> None:
 
 SEARCH = """
 from pytest_k8sha.clusters.dependencies.edges import Edge
-from pytest_k8sha.plugin import dependencies, session
+from pytest_k8sha.plugin.recording import dependencies
+from pytest_k8sha.plugin import session
 
 def test_pay(cluster, request):
     tested = "k8sha-test-0123456789"
@@ -252,7 +253,8 @@ def test_the_impact_analysis_is_compared_with_the_cluster(source: Source) -> Non
 
 TEST = """
 from dataclasses import replace
-from pytest_k8sha.plugin import dependencies, session
+from pytest_k8sha.plugin.recording import dependencies
+from pytest_k8sha.plugin import session
 
 def test_pay(cluster, request):
     [edge] = [e for e in dependencies.declared_edges_of(cluster, ["shop"]) if e.source == "configmap"]

@@ -10,9 +10,9 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 import yaml
 
-from pytest_k8sha.clusters.kube.objects import is_being_deleted
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted
 from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports import load
 from tests.beside import served

@@ -12,8 +12,8 @@ import yaml
 
 from pytest_k8sha import reports
 from pytest_k8sha.clusters.providers.local.programs import Finder
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.model import Impact, Verdict
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES, Settings
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.workloads.model import HOST, ZONE

@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.safety.journal import Journal
 from tests.integration.helpers.local_clusters import client_of, make, provider_in
 from tests.integration.whatif.helpers import comparison, random_setups, source_objects

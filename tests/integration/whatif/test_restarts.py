@@ -16,11 +16,11 @@ from click.testing import CliRunner
 from pytest_k8sha import reports
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.kube.patches import merge
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.patches import merge
 from pytest_k8sha.core.model import Impact, Run, Verdict, nonce
-from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.runtime import processes
+from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports.findings import offenders

@@ -13,8 +13,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from pytest_k8sha.clusters.kube.list_cache import Snapshot
-from pytest_k8sha.clusters.kube.objects import is_ready, name_of
+from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
 from pytest_k8sha.clusters.providers.local.commands import (
     APISERVER,
     CONTROLLER_MANAGER,
@@ -30,9 +29,10 @@ from pytest_k8sha.clusters.providers.twin import (
     reader,
     snapshot_file,
 )
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, StartFailed
+from pytest_k8sha.core.kubernetes.objects import is_ready, name_of
 from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.whatif import scenarios, sweep

@@ -14,7 +14,7 @@ from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.spec import TenantOrder
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import LABEL_OWNER, LABEL_RUN, Run, nonce
-from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.tenancy import pod_variants

@@ -8,9 +8,9 @@ from __future__ import annotations
 import copy
 from functools import partial
 
-from pytest_k8sha.clusters.kube import quantity
-from pytest_k8sha.clusters.kube.objects import group_of, labels_of, value_at
-from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.core.kubernetes import quantity
+from pytest_k8sha.core.kubernetes.objects import group_of, labels_of, value_at
+from pytest_k8sha.core.kubernetes.selectors import selects
 
 TEMPLATE_KINDS = {"Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "Job"}
 PROBES = ("livenessProbe", "readinessProbe", "startupProbe")

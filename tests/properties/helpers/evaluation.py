@@ -17,9 +17,9 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.disaster_recovery.backup import plan
-from pytest_k8sha.plugin import inline_checks
+from pytest_k8sha.plugin.collection.requirements import _require_capabilities
+from pytest_k8sha.plugin.fixture_support import inline_checks
 from pytest_k8sha.plugin.options import Options
-from pytest_k8sha.plugin.requirements import _require_capabilities
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.usage.history import UsageHistory
 from pytest_k8sha.rules.workloads import inventory

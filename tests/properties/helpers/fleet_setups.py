@@ -14,7 +14,7 @@ import yaml
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.fleet import Fleet
 from pytest_k8sha.clusters.kube import kubeconfig, manifests
-from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
 from pytest_k8sha.suites.failover import endpoints
 from pytest_k8sha.suites.failover.fleet import look

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.cli import recorded_run
+from pytest_k8sha.cli.results import recorded_run
 from pytest_k8sha.reports import threshold
 from pytest_k8sha.reports.exceptions import read
 from pytest_k8sha.reports.problems import problems

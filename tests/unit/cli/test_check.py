@@ -7,8 +7,8 @@ import yaml
 from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.cli.check import cluster_name
-from pytest_k8sha.cli.run_request import RunRequest
+from pytest_k8sha.cli.checks.check import cluster_name
+from pytest_k8sha.cli.checks.run_request import RunRequest
 from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.clusters.spec import NAME
 from pytest_k8sha.core.settings import Settings

@@ -2,8 +2,8 @@
 
 import pytest
 
-from pytest_k8sha.cli.run import select
-from pytest_k8sha.clusters.resilience_verbs import DATABASE_CHECKS
+from pytest_k8sha.cli.checks.run import select
+from pytest_k8sha.clusters.methods.resilience_verbs import DATABASE_CHECKS
 from pytest_k8sha.core.errors import UsageError
 
 

@@ -15,11 +15,11 @@ from click.testing import CliRunner, Result
 
 from pytest_k8sha.cli.app import COMMANDS, GROUPS, app
 from pytest_k8sha.cli.catalog import mutants
-from pytest_k8sha.cli.pytest_process import INI, QUIET, exit_code
-from pytest_k8sha.cli.run import select
+from pytest_k8sha.cli.checks.pytest_process import INI, QUIET, exit_code
+from pytest_k8sha.cli.checks.run import select
 from pytest_k8sha.cli.schema import KINDS, of
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.hash_chain import Record
 from pytest_k8sha.core.settings import bundled
 
@@ -506,8 +506,8 @@ def test_a_cluster_that_a_run_uses_is_not_ended_by_the_way(
 
 def test_tests_of_the_user_keep_their_configuration(tmp_path: Path) -> None:
     """The bundled suites are run apart from the project around; its own tests as `pytest` would run them."""
-    from pytest_k8sha.cli.check_selection import Selection
-    from pytest_k8sha.cli.pytest_process import command_line
+    from pytest_k8sha.cli.checks.check_selection import Selection
+    from pytest_k8sha.cli.checks.pytest_process import command_line
 
     assert "-c" in command_line(tmp_path, Selection(["x"]))
     own = command_line(tmp_path, Selection(["test_mine.py"], bundled=False))

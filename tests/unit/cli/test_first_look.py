@@ -14,7 +14,8 @@ import yaml
 from click.testing import CliRunner, Result
 
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.clusters.kube import credentials, kubeconfig
+from pytest_k8sha.clusters.kube import kubeconfig
+from pytest_k8sha.clusters.kube.auth import credentials
 from pytest_k8sha.clusters.providers.twin.gaps import gaps
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 from pytest_k8sha.core import clock
@@ -22,7 +23,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
 from pytest_k8sha.disaster_recovery.multicluster.cluster_status import ClusterStatus
 from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
-from pytest_k8sha.reports import missing_rights
+from pytest_k8sha.reports.not_checked import missing_rights
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.failover import fleet
 from tests.beside import served

@@ -13,11 +13,11 @@ import pytest
 import yaml
 
 from pytest_k8sha.clusters.kube import changes
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.combined_fix import by_workload
 from pytest_k8sha.core.fix import Change, Fix
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.redact import MASK
-from pytest_k8sha.reports.fix_text import as_kustomize
+from pytest_k8sha.reports.fixes.fix_text import as_kustomize
 from tests.unit.cli.test_problem_commands import failure, finding, k8sha, write
 from tests.unit.clusters.kube.test_changes import HELM, KUSTOMIZATION, RELEASE, TRACKING
 

@@ -11,8 +11,8 @@ import pytest
 from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.cli.repository import Repository
-from pytest_k8sha.core import processes
+from pytest_k8sha.cli.project.repository import Repository
+from pytest_k8sha.core.runtime import processes
 
 TEST = Path("tests/cluster/test_on_kubernetes.py")
 PACKAGE = ("--package", "git+https://example.com/pytest-k8sha@v1")
@@ -308,7 +308,7 @@ def test_a_copy_that_came_over_ssh_gets_a_workflow_only_with_package(
     """A hosted runner has no SSH key. The second command is the remedy."""
     write("k8s.yaml", deployment())
     monkeypatch.setattr(
-        "pytest_k8sha.cli.init._installed", lambda: "git+ssh://git@example.com/k8sha@abc"
+        "pytest_k8sha.cli.project.init._installed", lambda: "git+ssh://git@example.com/k8sha@abc"
     )
 
     assert "--package" in init()

@@ -12,7 +12,7 @@ import yaml
 from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 
 TERMS = ("--until", "2999-01-01", "--reason", "a restart is acceptable")
 BROKEN = ("--fail-on", "broken")

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 from tests.third_party import program
 from tests.unit.cli.test_lint_gate import BROKEN, commit, folder, k8sha, linted  # noqa: F401 - a fixture
 

@@ -12,8 +12,8 @@ import yaml
 from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.fix import Change, Fix
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.hash_chain import Record
 from pytest_k8sha.reports.exceptions import read
 from tests.unit.reports.test_model import result

@@ -15,7 +15,7 @@ from rich.table import Table
 
 from pytest_k8sha.cli import catalog
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.reports import screen
 from pytest_k8sha.rules.lint import reference
 from tests import example_system
@@ -62,7 +62,7 @@ def imported(program: str, *arguments: str) -> set[str]:
 )
 def test_a_command_imports_no_check_and_no_large_library(arguments: list[str]) -> None:
     modules = imported(PROGRAM, *arguments)
-    assert not modules & {*LARGE, "yaml", "jinja2", "pytest_k8sha.reports.compare"}
+    assert not modules & {*LARGE, "yaml", "jinja2", "pytest_k8sha.reports.comparison.compare"}
     assert ("pytest_k8sha.systems" in modules) == (arguments[0] == "rbac")
 
 

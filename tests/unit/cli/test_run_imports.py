@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.rules import check_index
 from pytest_k8sha.rules.catalogue import Catalogue
@@ -85,7 +85,7 @@ def test_a_run_of_bundled_checks_imports_each_module_once(tmp_path):
     ]
     unused = (
         "rules.tenancy.models.existing",
-        "rules.tenancy.prices",
+        "rules.tenancy.resource_usage.prices",
         "systems.kind.provider",
         "rules.workloads.model",
     )

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.cli.run_outcome import RunOutcome, last_whole
+from pytest_k8sha.cli.checks.run_outcome import RunOutcome, last_whole
 from pytest_k8sha.core.safety.hash_chain import Record
 from pytest_k8sha.reports import load
 from pytest_k8sha.reports.exceptions import Rule

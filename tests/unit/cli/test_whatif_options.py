@@ -8,7 +8,7 @@ import pytest
 from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.cli.check_selection import select
+from pytest_k8sha.cli.checks.check_selection import select
 
 CLUSTER = "--cluster=prod=local"
 
@@ -18,7 +18,7 @@ def argv(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> list[str]:
     """The command line of pytest, which is not started."""
     arguments: list[str] = []
     monkeypatch.setattr(
-        "pytest_k8sha.core.processes.interactive",
+        "pytest_k8sha.core.runtime.processes.interactive",
         lambda argv, **_: arguments.extend(argv) or (0, False),
     )
     monkeypatch.setenv("K8SHA_STATE", str(tmp_path / "state"))

@@ -6,7 +6,8 @@ import pytest
 
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.kube.discovery import Kind
-from pytest_k8sha.faults.probes import canary, volume_store
+from pytest_k8sha.faults.probes.cluster_health import canary
+from pytest_k8sha.faults.probes.data_loss import volume_store
 from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.rules.tenancy.tenant import Tenant
 

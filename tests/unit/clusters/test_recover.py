@@ -12,16 +12,16 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters import undo
+from pytest_k8sha.clusters.cleanup import undo
+from pytest_k8sha.clusters.cleanup.recover import pending, recover
+from pytest_k8sha.clusters.cleanup.undo import OutOfClusterUndo, Undo
+from pytest_k8sha.clusters.cleanup.undo_names import ACTION
 from pytest_k8sha.clusters.fleet import Fleet, FleetEntry
 from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.clusters.providers.registry import Registry
-from pytest_k8sha.clusters.recover import pending, recover
 from pytest_k8sha.clusters.run import RunFolder
-from pytest_k8sha.clusters.undo import OutOfClusterUndo, Undo
-from pytest_k8sha.clusters.undo_names import ACTION
 from pytest_k8sha.core.model import Run
-from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.suites.undo_handlers import WAYS

@@ -7,8 +7,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from pytest_k8sha.clusters import sweep, volume_cleanup
-from pytest_k8sha.clusters.sweep import Sweep
+from pytest_k8sha.clusters.cleanup import sweep, volume_cleanup
+from pytest_k8sha.clusters.cleanup.sweep import Sweep
 from pytest_k8sha.core.errors import ApiError
 
 

@@ -12,9 +12,10 @@ import urllib3
 
 from pytest_k8sha.clusters.providers.local.components import KUBERNETES
 from pytest_k8sha.clusters.providers.local.programs import Finder
-from pytest_k8sha.core import api_only, http_request, processes
 from pytest_k8sha.core.errors import ConnectionDisabled
+from pytest_k8sha.core.network import api_only, http_request
 from pytest_k8sha.core.notifications import delivery, receivers
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.faults.probes import one_shot

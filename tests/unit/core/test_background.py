@@ -5,8 +5,8 @@ import threading
 import pytest
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.background import BackgroundTask
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.runtime.background import BackgroundTask
 from pytest_k8sha.core.wait import eventually
 
 

@@ -6,12 +6,12 @@ from contextlib import closing
 
 import pytest
 
-from pytest_k8sha.core import checks_done, processes
+from pytest_k8sha.core.runtime import checks_done, processes
 
 ANNOUNCES = """
 import sys
 from pathlib import Path
-from pytest_k8sha.core import checks_done
+from pytest_k8sha.core.runtime import checks_done
 
 log = Path(sys.argv[1])
 log.write_text("checks ")

@@ -9,7 +9,7 @@ from pytest_k8sha.core.plan_file import duration
 from pytest_k8sha.faults.chaos import abort, spec
 from pytest_k8sha.faults.probes import traffic_thresholds
 from pytest_k8sha.faults.probes.objective import Objective
-from pytest_k8sha.suites.availability import control_plane_thresholds
+from pytest_k8sha.suites.availability.control_plane import control_plane_thresholds
 
 
 @pytest.mark.parametrize(

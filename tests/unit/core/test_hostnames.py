@@ -9,13 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 from tests import no_unshare
 
 START = """
 import json, sys
 from pathlib import Path
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 
 log = Path(sys.argv[1])
 command = [sys.executable, "-c", "import os; print(os.uname().nodename)"]

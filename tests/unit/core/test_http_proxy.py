@@ -2,7 +2,7 @@
 
 import pytest
 
-from pytest_k8sha.core import http_request
+from pytest_k8sha.core.network import http_request
 from tests.integration.helpers import login_server
 
 

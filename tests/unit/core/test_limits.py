@@ -16,8 +16,9 @@ import pytest
 from pytest_k8sha.clusters import spec as fleet
 from pytest_k8sha.clusters.kube import kubeconfig, manifests
 from pytest_k8sha.clusters.providers.registry import Registry
-from pytest_k8sha.core import limits, processes, yaml_io
+from pytest_k8sha.core import limits, yaml_io
 from pytest_k8sha.core.errors import FileProblems
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety import hash_chain, journal
 from pytest_k8sha.disaster_recovery.backup import plan
 from pytest_k8sha.disaster_recovery.backup.manifests import backup
@@ -26,7 +27,8 @@ from pytest_k8sha.disaster_recovery.failover import plan as failover
 from pytest_k8sha.drills import files as drills
 from pytest_k8sha.faults.chaos import files as experiments
 from pytest_k8sha.reports import controls, drill, exceptions
-from pytest_k8sha.rules.tenancy import mapping, prices
+from pytest_k8sha.rules.tenancy.discovery import mapping
+from pytest_k8sha.rules.tenancy.resource_usage import prices
 
 if TYPE_CHECKING:
     from collections.abc import Callable

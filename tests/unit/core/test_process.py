@@ -10,8 +10,8 @@ from pathlib import Path
 import psutil
 import pytest
 
-from pytest_k8sha.core import processes
-from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.runtime import processes
+from pytest_k8sha.core.runtime.processes import ProcessId
 
 WAIT = "import signal; signal.pause()"
 
@@ -57,7 +57,7 @@ def test_a_name_with_brackets_is_read(tmp_path: Path) -> None:
 
 FIRST = """
 import json, os, threading
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 processes.raise_priority()
 told = {"nice": os.getpriority(os.PRIO_PROCESS, 0), "group": open("/proc/self/autogroup").read()}
 later = threading.Thread(target=lambda: told.update(later=os.sched_getscheduler(0)))

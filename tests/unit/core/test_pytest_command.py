@@ -1,6 +1,10 @@
 """Every pytest child process gets its command line from one module."""
 
-from pytest_k8sha.core.pytest_command import inherited_environment, k8sha_options, pytest_command
+from pytest_k8sha.core.runtime.pytest_command import (
+    inherited_environment,
+    k8sha_options,
+    pytest_command,
+)
 
 
 def test_a_list_repeats_an_option_and_none_omits_it():

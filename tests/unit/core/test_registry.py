@@ -15,15 +15,15 @@ import pytest
 
 from pytest_k8sha import extension
 from pytest_k8sha._compat.systems import POINTS
-from pytest_k8sha.cli.run import select
+from pytest_k8sha.cli.checks.run import select
 from pytest_k8sha.clusters.capabilities import Capabilities
+from pytest_k8sha.clusters.cleanup.undo import UNDO_HANDLERS
+from pytest_k8sha.clusters.cleanup.undo_names import COMMAND, MESH
 from pytest_k8sha.clusters.providers.registry import Registry
-from pytest_k8sha.clusters.undo import UNDO_HANDLERS
-from pytest_k8sha.clusters.undo_names import COMMAND, MESH
 from pytest_k8sha.core import registry
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.plugin import inline_checks
+from pytest_k8sha.plugin.fixture_support import inline_checks
 from pytest_k8sha.reports import as_json, html, summary
 from pytest_k8sha.reports.merge import merge
 from pytest_k8sha.reports.nightly.baseline import ClusterBaseline, changes
@@ -233,7 +233,7 @@ def test_an_item_that_a_hook_also_returns_is_added_once(install: Install) -> Non
 
 
 def handlers(name: str) -> str:
-    return f"from pytest_k8sha.clusters.undo import UndoHandler\nUNDO_HANDLERS = [UndoHandler({name!r}, max)]"
+    return f"from pytest_k8sha.clusters.cleanup.undo import UndoHandler\nUNDO_HANDLERS = [UndoHandler({name!r}, max)]"
 
 
 def test_a_system_adds_undo_handlers(install: Install) -> None:

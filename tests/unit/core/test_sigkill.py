@@ -13,8 +13,9 @@ import pytest
 from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.core import files, processes, temporary
-from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core import files, temporary
+from pytest_k8sha.core.runtime import processes
+from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.wait import eventually
 
 FAMILY = """

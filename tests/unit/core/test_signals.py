@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.core import processes
-from pytest_k8sha.core.signals import Interruption
+from pytest_k8sha.core.runtime import processes
+from pytest_k8sha.core.runtime.signals import Interruption
 from pytest_k8sha.core.wait import eventually
 from tests.child import heeding
 
@@ -23,8 +23,8 @@ ALL = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 HEAD = """
 import sys
 from pathlib import Path
-from pytest_k8sha.core import processes
-from pytest_k8sha.core.signals import Interruption
+from pytest_k8sha.core.runtime import processes
+from pytest_k8sha.core.runtime.signals import Interruption
 from pytest_k8sha.core.wait import eventually
 
 def until(name):

@@ -9,8 +9,8 @@ import re
 import pytest
 
 from pytest_k8sha.cli import console
-from pytest_k8sha.cli.tenants import written
-from pytest_k8sha.plugin.failure_text import compose
+from pytest_k8sha.cli.production.tenants import written
+from pytest_k8sha.plugin.output.failure_text import compose
 
 HOSTILE = [
     "a\n::error::forged",

@@ -8,10 +8,10 @@ import certifi
 import pytest
 import urllib3
 
-from pytest_k8sha.clusters.kube import tls
+from pytest_k8sha.clusters.kube.transport import tls
 from pytest_k8sha.clusters.providers.local import download
 from pytest_k8sha.clusters.providers.local.certs import Authority
-from pytest_k8sha.core import http_request
+from pytest_k8sha.core.network import http_request
 
 
 class Handler(BaseHTTPRequestHandler):

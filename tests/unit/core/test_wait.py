@@ -7,8 +7,8 @@ from functools import partial
 
 import pytest
 
+from pytest_k8sha.core.assertions.condition_source import expression
 from pytest_k8sha.core.clock import Deadline
-from pytest_k8sha.core.condition_source import expression
 from pytest_k8sha.core.errors import ApiError, TransportError, WaitTimeout
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.wait import at_once, eventually, parallel_map

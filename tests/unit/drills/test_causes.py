@@ -16,12 +16,12 @@ from pytest_k8sha.disaster_recovery.continuity.drill_record import Cause, Diagno
 from pytest_k8sha.disaster_recovery.failover.mechanisms.base import Status
 from pytest_k8sha.drills.clients import Source
 from pytest_k8sha.drills.context import Context
-from pytest_k8sha.drills.database_causes import DatabaseSearch
-from pytest_k8sha.drills.diagnosis import TEXT, diagnose
 from pytest_k8sha.drills.monitor import Monitor
-from pytest_k8sha.drills.outage_watcher import Capture, OutageWatcher
+from pytest_k8sha.drills.outage_causes.database_causes import DatabaseSearch
+from pytest_k8sha.drills.outage_causes.diagnosis import TEXT, diagnose
+from pytest_k8sha.drills.outage_causes.outage_watcher import Capture, OutageWatcher
+from pytest_k8sha.drills.outage_causes.workload_causes import Namespace, Nodes, find
 from pytest_k8sha.drills.spec import DrillSpec
-from pytest_k8sha.drills.workload_causes import Namespace, Nodes, find
 from pytest_k8sha.faults.probes.objective import Clause
 from pytest_k8sha.faults.probes.outage import Fault
 from pytest_k8sha.faults.probes.sample import Outcome, Sample

@@ -11,10 +11,10 @@ import pytest
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.drills import database_ledger
-from pytest_k8sha.drills.database_causes import DatabaseSearch, no_primary
 from pytest_k8sha.drills.database_ledger import DatabaseStore, LeaderStore
+from pytest_k8sha.drills.outage_causes.database_causes import DatabaseSearch, no_primary
 from pytest_k8sha.drills.spec import Ledger
-from pytest_k8sha.faults.probes.writes import Outcome
+from pytest_k8sha.faults.probes.data_loss.writes import Outcome
 from tests.unit.disaster_recovery.databases.fakes import World, primary, replica
 
 

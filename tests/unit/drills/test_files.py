@@ -11,7 +11,7 @@ from click.testing import CliRunner
 
 from pytest_k8sha.cli import schema
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.cli.drill_new import SCENARIOS
+from pytest_k8sha.cli.drills.drill_new import SCENARIOS
 from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.drills import files

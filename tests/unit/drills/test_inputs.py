@@ -20,7 +20,7 @@ from pytest_k8sha.drills.checkpoint import Checkpoint
 from pytest_k8sha.drills.inputs import collect
 from pytest_k8sha.drills.recorder import Recorder
 from pytest_k8sha.drills.runner import Runner
-from pytest_k8sha.reports.drill_changes import compare
+from pytest_k8sha.reports.comparison.drill_changes import compare
 from pytest_k8sha.systems.argo_workflows import SYSTEM
 from tests.drill_files import drill_file
 from tests.unit.drill_sample import write_drill

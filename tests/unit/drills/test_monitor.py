@@ -12,8 +12,8 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.drills.clients import Source, Writes
 from pytest_k8sha.drills.monitor import Monitor
 from pytest_k8sha.faults.chaos.abort import Abort
-from pytest_k8sha.faults.probes import writes
-from pytest_k8sha.faults.probes.ledger import Ledger
+from pytest_k8sha.faults.probes.data_loss import writes
+from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
 from pytest_k8sha.faults.probes.objective import Clause
 from pytest_k8sha.faults.probes.outage import Fault
 from pytest_k8sha.faults.probes.sample import Outcome, Sample

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.drills.workload_causes import Namespace, Nodes, find
+from pytest_k8sha.drills.outage_causes.workload_causes import Namespace, Nodes, find
 from tests.unit.drills.test_causes import LABELS, READY, node, pod, unschedulable
 
 TERM = {"topologyKey": "zone", "labelSelector": {"matchLabels": LABELS}}

@@ -11,7 +11,7 @@ import yaml
 from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.cli.drill_keyboard import AnswerForm
+from pytest_k8sha.cli.drills.drill_keyboard import AnswerForm
 from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually

@@ -15,12 +15,12 @@ import yaml
 from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.cli.check_selection import select
+from pytest_k8sha.cli.checks.check_selection import select
+from pytest_k8sha.cli.checks.run import pytest_arguments
+from pytest_k8sha.cli.checks.run import run as run_command
 from pytest_k8sha.cli.options import read_fleet, split
-from pytest_k8sha.cli.run import pytest_arguments
-from pytest_k8sha.cli.run import run as run_command
 from pytest_k8sha.clusters.providers.registry import Registry
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.faults.probes import traffic_thresholds
 from pytest_k8sha.rules.catalogue import Catalogue
 from tests.unit import drill_sample, problem_sample

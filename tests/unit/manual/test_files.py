@@ -26,7 +26,8 @@ from pytest_k8sha.faults.chaos import files as experiments
 from pytest_k8sha.reports import exceptions
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.lint.relations import schema as relations
-from pytest_k8sha.rules.tenancy import mapping, template
+from pytest_k8sha.rules.tenancy import template
+from pytest_k8sha.rules.tenancy.discovery import mapping
 from tests.unit.manual.examples import ROOT, Block, blocks
 
 CLUSTERS = ["east", "west", "hub"]

@@ -12,8 +12,8 @@ import pytest
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Impact
-from pytest_k8sha.plugin.cluster_locks import ClusterLocks, turn
 from pytest_k8sha.plugin.item_state import CASE, Case, Needs
+from pytest_k8sha.plugin.parallel.cluster_locks import ClusterLocks, turn
 
 
 def test_several_may_look_at_the_same_time(tmp_path: Path) -> None:

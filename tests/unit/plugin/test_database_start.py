@@ -5,7 +5,7 @@ from __future__ import annotations
 from types import SimpleNamespace
 
 from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.plugin import inline_checks
+from pytest_k8sha.plugin.fixture_support import inline_checks
 from pytest_k8sha.rules.judge import Judge
 
 

@@ -7,7 +7,7 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pytest_k8sha.plugin.failure_text import SHOWN, Body, compose
+from pytest_k8sha.plugin.output.failure_text import SHOWN, Body, compose
 
 
 def result(**changes: Any) -> dict[str, Any]:

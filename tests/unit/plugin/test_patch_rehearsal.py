@@ -7,8 +7,8 @@ import pytest
 from pytest_k8sha.core.finding import Finding, Subject
 from pytest_k8sha.core.fix import Change, Fix
 from pytest_k8sha.core.model import ObjectRef, Verdict
-from pytest_k8sha.plugin.patch_rehearsal import ROUNDS, Recheck, select
-from pytest_k8sha.reports import fix_plan
+from pytest_k8sha.plugin.rehearsals.patch_rehearsal import ROUNDS, Recheck, select
+from pytest_k8sha.reports.fixes import fix_plan
 from pytest_k8sha.reports.problems import problems
 from pytest_k8sha.whatif.change.effects import harmful
 from tests.unit.reports.test_problems import failed, finding, model_of

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from rich.console import Console
 
-from pytest_k8sha.plugin.progress_view import ProgressView
+from pytest_k8sha.plugin.output.progress_view import ProgressView
 
 QUOTA = {
     "cluster": "west",

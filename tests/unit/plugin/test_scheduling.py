@@ -8,8 +8,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from pytest_k8sha.plugin.scheduling import ClusterScheduling
-from pytest_k8sha.plugin.xdist_files import MEETING
+from pytest_k8sha.plugin.parallel.scheduling import ClusterScheduling
+from pytest_k8sha.plugin.parallel.xdist_files import MEETING
 
 
 def test_the_tests_of_a_cluster_stay_together(tmp_path: Path) -> None:

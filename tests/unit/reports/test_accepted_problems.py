@@ -15,8 +15,8 @@ from pytest_k8sha.cli.app import app
 from pytest_k8sha.cli.schema import of
 from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.reports.exceptions import Rule, apply, read
+from pytest_k8sha.reports.ownership.teams import select
 from pytest_k8sha.reports.problems import problems
-from pytest_k8sha.reports.teams import select
 from tests.unit.reports.nightly.test_nightly import OUT, site
 from tests.unit.reports.test_findings import model_of
 from tests.unit.reports.test_model import result

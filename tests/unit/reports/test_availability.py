@@ -16,12 +16,12 @@ from pytest_k8sha import reports
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.probes.outage import Outage
-from pytest_k8sha.reports.availability import DRAWN, section
-from pytest_k8sha.reports.compare import compare
+from pytest_k8sha.reports.comparison.compare import compare
 from pytest_k8sha.reports.html import render
 from pytest_k8sha.reports.model import Totals
-from pytest_k8sha.reports.timeline import Timeline, interval
-from pytest_k8sha.reports.timeline_svg import LEFT, RIGHT, WIDTH, draw
+from pytest_k8sha.reports.sections.availability import DRAWN, section
+from pytest_k8sha.reports.sections.timeline import Timeline, interval
+from pytest_k8sha.reports.sections.timeline_svg import LEFT, RIGHT, WIDTH, draw
 from tests.thorough import examples
 from tests.unit import availability_sample as sample
 from tests.unit.reports.test_html import Page
@@ -208,7 +208,7 @@ def test_the_page_has_a_row_for_each_probe(both: tuple[Path, Path], tmp_path: Pa
 )
 def test_advice_follows_the_band(passed: int, failed: int, open_: int, said: str) -> None:
     """Below 80, below 95, from 95 on; what is open does not count as passed."""
-    from pytest_k8sha.reports.availability import advice
+    from pytest_k8sha.reports.sections.availability import advice
 
     totals = Totals()
     totals.counts.update(

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.reports.compare import compare
+from pytest_k8sha.reports.comparison.compare import compare
 from pytest_k8sha.reports.exceptions import Rule, apply, rule_for
 from pytest_k8sha.reports.findings import History, offenders
 from pytest_k8sha.reports.model import ReportModel

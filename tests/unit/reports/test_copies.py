@@ -7,12 +7,13 @@ from uuid import uuid4
 
 import pytest
 
-from pytest_k8sha.reports import as_json, controls, exports, html, summary
-from pytest_k8sha.reports.compare import compare
+from pytest_k8sha.reports import as_json, controls, html, summary
+from pytest_k8sha.reports.comparison.compare import compare
 from pytest_k8sha.reports.evidence import oscal
 from pytest_k8sha.reports.fault_table.table import Collector
 from pytest_k8sha.reports.findings import offenders
-from pytest_k8sha.reports.fix_plan import Target
+from pytest_k8sha.reports.fixes.fix_plan import Target
+from pytest_k8sha.reports.formats import exports
 from pytest_k8sha.reports.merge import merge
 from pytest_k8sha.reports.nightly.baseline import ClusterBaseline, changes
 from pytest_k8sha.reports.terminal import Overview

@@ -18,8 +18,8 @@ from pytest_k8sha.reports.dependencies.text import as_dot, block_on_hang, depend
 from pytest_k8sha.reports.evidence.withholding import Pseudonyms
 from pytest_k8sha.reports.html import render
 from pytest_k8sha.reports.merge import merge
+from pytest_k8sha.reports.ownership.teams import select
 from pytest_k8sha.reports.problems import problems, todo_list
-from pytest_k8sha.reports.teams import select
 from pytest_k8sha.reports.terminal import Overview
 from pytest_k8sha.reports.whatif.answer import answers
 from tests.unit.reports.test_model import record_of

@@ -20,7 +20,7 @@ from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.core.safety.hash_chain import Record
 from pytest_k8sha.reports import as_json
 from pytest_k8sha.reports.exceptions import Exceptions, Rule, apply, read, rule_for
-from pytest_k8sha.reports.exceptions_file import add
+from pytest_k8sha.reports.exceptions.exceptions_file import add
 from pytest_k8sha.reports.findings import offenders
 from pytest_k8sha.reports.html import render
 from pytest_k8sha.reports.labels import headline

@@ -8,14 +8,15 @@ from datetime import date
 import pytest
 
 from pytest_k8sha import reports
-from pytest_k8sha.reports import exports, threshold
+from pytest_k8sha.reports import threshold
 from pytest_k8sha.reports.exceptions import apply, rule_for, rule_for_problems
 from pytest_k8sha.reports.findings import offenders
+from pytest_k8sha.reports.formats import exports
 from pytest_k8sha.reports.history.build import build
 from pytest_k8sha.reports.history.nights import Sources
 from pytest_k8sha.reports.html import render
+from pytest_k8sha.reports.ownership.teams import select
 from pytest_k8sha.reports.problems import problems
-from pytest_k8sha.reports.teams import select
 from tests.unit import history_sample
 from tests.unit.reports.test_model import result
 from tests.unit.reports.test_teams import model_of

@@ -15,8 +15,9 @@ from click.testing import CliRunner
 
 from pytest_k8sha import reports
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Impact, Verdict
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.hash_chain import Record
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.disaster_recovery.continuity import drill_record

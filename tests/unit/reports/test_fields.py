@@ -9,7 +9,7 @@ import pytest
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.reports.fields import read
 from pytest_k8sha.reports.model import Result, RunView
-from pytest_k8sha.reports.timeline import COLUMNS, Timeline
+from pytest_k8sha.reports.sections.timeline import COLUMNS, Timeline
 
 
 @pytest.mark.parametrize(

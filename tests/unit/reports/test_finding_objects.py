@@ -20,20 +20,21 @@ from pytest_k8sha.core.model import Impact, ObjectRef
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.safety.redact import Redactor
 from pytest_k8sha.disaster_recovery.backup.plan import Plan
-from pytest_k8sha.plugin.masking import mask_result
-from pytest_k8sha.reports import exports
+from pytest_k8sha.plugin.output.masking import mask_result
 from pytest_k8sha.reports.findings import offenders
+from pytest_k8sha.reports.formats import exports
 from pytest_k8sha.reports.merge import merge
 from pytest_k8sha.reports.model import ReportModel
 from pytest_k8sha.reports.nightly.baseline import ClusterBaseline
+from pytest_k8sha.reports.ownership.teams import select, team_names
 from pytest_k8sha.reports.problems import problems
-from pytest_k8sha.reports.teams import select, team_names
 from pytest_k8sha.rules import workloads
 from pytest_k8sha.rules.catalogue import Cause, spec_of
 from pytest_k8sha.rules.check_index import bundled_checks
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.system_checks import checks_by_id
-from pytest_k8sha.rules.workloads import budgets, inventory
+from pytest_k8sha.rules.workloads import inventory
+from pytest_k8sha.rules.workloads.disruptions import budgets
 from pytest_k8sha.rules.workloads.model import Inventory, Workload
 from tests import rewording
 from tests.canaries import set_ups

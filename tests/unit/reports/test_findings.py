@@ -6,14 +6,14 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.reports.compare import compare
+from pytest_k8sha.reports.comparison.compare import compare
 from pytest_k8sha.reports.findings import History, cause_of, offenders, stable
 from pytest_k8sha.reports.html import render
 from pytest_k8sha.reports.merge import merge
 from pytest_k8sha.reports.model import ReportModel
 from pytest_k8sha.reports.summary import lines
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads import spread
+from pytest_k8sha.rules.workloads.pod_placement import spread
 from tests.unit.reports.test_model import record_of, result
 from tests.unit.workload_sample import inventory, pods, workload
 

@@ -7,8 +7,8 @@ from typing import Any
 from pytest_k8sha.disaster_recovery.multicluster.cluster_status import ClusterStatus
 from pytest_k8sha.disaster_recovery.multicluster.overview import Overview, remarks
 from pytest_k8sha.disaster_recovery.multicluster.table import COLUMNS, rights, rows
-from pytest_k8sha.reports.fleet import fleet
 from pytest_k8sha.reports.merge import merge
+from pytest_k8sha.reports.sections.fleet import fleet
 from tests.unit.reports.test_tables import page, record, words
 
 NOW = 1_000_000.0

@@ -10,13 +10,13 @@ import pytest
 
 from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.core.reason_code import ReasonCode
-from pytest_k8sha.plugin.requirements import unfit_for
-from pytest_k8sha.reports import prerequisites
+from pytest_k8sha.plugin.collection.requirements import unfit_for
 from pytest_k8sha.reports.exceptions import Rule, apply
 from pytest_k8sha.reports.html import render
 from pytest_k8sha.reports.model import RehearsedPatch
-from pytest_k8sha.reports.problem_headline import problem_headline
+from pytest_k8sha.reports.not_checked import prerequisites
 from pytest_k8sha.reports.problems import problems
+from pytest_k8sha.reports.problems.problem_headline import problem_headline
 from pytest_k8sha.reports.terminal import Overview
 from tests.unit.cli.test_problem_commands import failure, finding, scale
 from tests.unit.reports.test_exceptions import RULE, TODAY

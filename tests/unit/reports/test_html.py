@@ -380,10 +380,10 @@ def test_the_pass_rate_is_apart_from_the_coverage() -> None:
 def test_problems_beyond_the_limits_are_collected_or_counted(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("pytest_k8sha.reports.todo_view.ENTRIES", 2)
+    monkeypatch.setattr("pytest_k8sha.reports.sections.todo_view.ENTRIES", 2)
     results = [result(n, check=f"APP-ANY-{n:03d}") for n in range(5)]
     assert "Problems with further causes 3 problems" in Page(page_of(*results)).text
-    monkeypatch.setattr("pytest_k8sha.reports.todo_view.INDEX_BUDGET", 1)
+    monkeypatch.setattr("pytest_k8sha.reports.sections.todo_view.INDEX_BUDGET", 1)
     assert "no room for 4 further problems" in Page(page_of(*results)).text
 
 

@@ -12,7 +12,7 @@ from markdown_it import MarkdownIt
 
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.reports import junit
+from pytest_k8sha.reports.formats import junit
 
 FAILED = (
     '<testcase classname="a" name="t" file="a.py"><failure message="assert 1 == 2&#10; '

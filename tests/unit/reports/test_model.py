@@ -15,7 +15,7 @@ from pytest_k8sha import reports
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.hash_chain import Line, Record, RecordFile, read
-from pytest_k8sha.reports.compare import compare
+from pytest_k8sha.reports.comparison.compare import compare
 from pytest_k8sha.reports.html import render
 from pytest_k8sha.reports.labels import advice, figure, headline, listed, rate, seconds
 from pytest_k8sha.reports.merge import merge

@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.reports import openreports
+from pytest_k8sha.reports.formats import openreports
 from pytest_k8sha.reports.merge import merge
-from pytest_k8sha.rules.lint import files
 from pytest_k8sha.rules.lint.linter import lint
+from pytest_k8sha.rules.lint.sources import files
 from tests.unit.cli.test_problem_commands import failure, finding
 from tests.unit.reports.test_model import record_of, result
 from tests.unit.rules.lint.web_manifests import WEB

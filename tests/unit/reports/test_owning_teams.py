@@ -9,8 +9,8 @@ import pytest
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Backup, Key
+from pytest_k8sha.reports.ownership.teams import select
 from pytest_k8sha.reports.problems import problems
-from pytest_k8sha.reports.teams import select
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.failover import monitoring
 from pytest_k8sha.suites.restore import manifests

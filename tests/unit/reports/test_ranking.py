@@ -8,10 +8,9 @@ from datetime import date
 
 import pytest
 
-from pytest_k8sha.reports import problem_lookup
 from pytest_k8sha.reports.exceptions import Rule, apply
 from pytest_k8sha.reports.model import ClusterView, ReportModel, Selection
-from pytest_k8sha.reports.problems import Consequence, problems, todo_list
+from pytest_k8sha.reports.problems import Consequence, problem_lookup, problems, todo_list
 from pytest_k8sha.reports.problems.titles import title
 from pytest_k8sha.reports.terminal import Overview
 from tests.unit.reports.test_problems import failed, finding

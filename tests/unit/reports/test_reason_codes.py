@@ -16,7 +16,7 @@ from pytest_k8sha.core.reason_code import ReasonCode
 from pytest_k8sha.plugin.verdicts import require_of_cluster
 from pytest_k8sha.reports import threshold
 from pytest_k8sha.reports.merge import merge
-from pytest_k8sha.reports.teams import select
+from pytest_k8sha.reports.ownership.teams import select
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.failover import mesh_failover
 from tests import rewording

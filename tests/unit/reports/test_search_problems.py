@@ -11,9 +11,9 @@ from pytest_k8sha.cli.app import app
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.safety.hash_chain import Record
 from pytest_k8sha.faults.calls.problems import REMEDIES
-from pytest_k8sha.plugin.search_problems import record_problem
+from pytest_k8sha.plugin.searches.search_problems import record_problem
 from pytest_k8sha.reports import searches, threshold
-from pytest_k8sha.reports.exports import as_sarif
+from pytest_k8sha.reports.formats.exports import as_sarif
 from pytest_k8sha.reports.html import render
 from pytest_k8sha.reports.merge import merge
 from pytest_k8sha.reports.problems import Consequence, problems, todo_list

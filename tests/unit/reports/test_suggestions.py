@@ -6,8 +6,8 @@ import pytest
 
 from pytest_k8sha.clusters.dependencies.edges import Edge
 from pytest_k8sha.clusters.dependencies.graph import DependencyMap
-from pytest_k8sha.reports import problem_lookup, threshold
-from pytest_k8sha.reports.problems import Consequence, problems, todo_list
+from pytest_k8sha.reports import threshold
+from pytest_k8sha.reports.problems import Consequence, problem_lookup, problems, todo_list
 from pytest_k8sha.rules.judge import CONTROL
 from tests.unit.reports.test_problems import failed
 from tests.unit.reports.test_ranking import DATABASE, GRAFANA, INGRESS, model_of, of, single

@@ -14,7 +14,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.hash_chain import Line, RecordFile
 from pytest_k8sha.reports.html import render
 from pytest_k8sha.reports.merge import merge
-from pytest_k8sha.reports.tables import COLUMNS_SHOWN, GRID_SIDE, ROWS_SHOWN, drawn
+from pytest_k8sha.reports.sections.tables import COLUMNS_SHOWN, GRID_SIDE, ROWS_SHOWN, drawn
 from tests.thorough import examples
 
 

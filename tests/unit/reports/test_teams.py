@@ -10,15 +10,16 @@ import pytest
 
 from pytest_k8sha import reports
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.reports import exports, threshold
-from pytest_k8sha.reports.compare import compare
+from pytest_k8sha.reports import threshold
+from pytest_k8sha.reports.comparison.compare import compare
 from pytest_k8sha.reports.exceptions import Rule, apply
 from pytest_k8sha.reports.findings import offenders
+from pytest_k8sha.reports.formats import exports
 from pytest_k8sha.reports.html import render
 from pytest_k8sha.reports.merge import merge
 from pytest_k8sha.reports.model import ReportModel
-from pytest_k8sha.reports.teams import select
-from pytest_k8sha.rules.tenancy import team_labels
+from pytest_k8sha.reports.ownership.teams import select
+from pytest_k8sha.rules.tenancy.discovery import team_labels
 from tests.unit.reports.test_model import record_of, result
 
 TEAMS = {"pay": "payments", "lake": "analysts", "stray": "unassigned", "kube-system": "platform"}

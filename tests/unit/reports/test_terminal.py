@@ -12,7 +12,7 @@ from rich.cells import chop_cells
 
 from pytest_k8sha.core.fix import Change, Fix
 from pytest_k8sha.reports.exceptions import Rule, apply
-from pytest_k8sha.reports.fix_plan import Target
+from pytest_k8sha.reports.fixes.fix_plan import Target
 from pytest_k8sha.reports.merge import merge
 from pytest_k8sha.reports.model import ReportModel, Teardown
 from pytest_k8sha.reports.problems import problems

@@ -8,14 +8,15 @@ import pytest
 
 from pytest_k8sha import reports
 from pytest_k8sha.core.safety.hash_chain import Record
-from pytest_k8sha.plugin.masking import mask_result
-from pytest_k8sha.reports import labels, user_tests
+from pytest_k8sha.plugin.output.masking import mask_result
+from pytest_k8sha.reports import labels
 from pytest_k8sha.reports.html import render
-from pytest_k8sha.reports.problem_lookup import matching
 from pytest_k8sha.reports.problems import problems, todo_list
-from pytest_k8sha.reports.timeline import Timeline
-from pytest_k8sha.reports.timeline_groups import concurrent
-from pytest_k8sha.reports.timeline_svg import LEFT, RIGHT, WIDTH, Picture, draw_together
+from pytest_k8sha.reports.problems.problem_lookup import matching
+from pytest_k8sha.reports.sections import user_tests
+from pytest_k8sha.reports.sections.timeline import Timeline
+from pytest_k8sha.reports.sections.timeline_groups import concurrent
+from pytest_k8sha.reports.sections.timeline_svg import LEFT, RIGHT, WIDTH, Picture, draw_together
 from tests.unit.failover_sample import traffic, writes
 from tests.unit.reports.test_html import Page
 

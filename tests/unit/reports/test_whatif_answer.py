@@ -12,7 +12,7 @@ from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.reports import as_json
 from pytest_k8sha.reports.exceptions import Rule, apply
 from pytest_k8sha.reports.html import render
-from pytest_k8sha.reports.teams import select
+from pytest_k8sha.reports.ownership.teams import select
 from pytest_k8sha.reports.terminal import Overview
 from pytest_k8sha.reports.whatif.answer import answers
 from pytest_k8sha.reports.whatif.heat_map import Grid, State

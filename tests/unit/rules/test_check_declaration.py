@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha import check
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.runtime import processes
 
 ROOT = Path(__file__).parents[3]
 

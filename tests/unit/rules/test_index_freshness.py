@@ -6,8 +6,8 @@ import sys
 
 import pytest
 
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import EnvironmentFailure
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.rules import index_freshness
 from pytest_k8sha.rules.index_freshness import GENERATOR, ROOT, STALE
 
@@ -88,7 +88,7 @@ def test_a_command_refuses_an_edited_check_until_the_indexes_are_generated(tmp_p
         argv = [sys.executable, "-m", *arguments]
         return processes.run(argv, cwd=tmp_path, env=env, timeout=300, check=False)
 
-    source = tmp_path / "pytest_k8sha/suites/availability/api_servers.py"
+    source = tmp_path / "pytest_k8sha/suites/availability/control_plane/api_servers.py"
     source.write_text(source.read_text().replace("Every API server", "Each edited server"))
 
     refused = python("pytest_k8sha.cli", "explain", "AVL-API-001")

@@ -21,9 +21,11 @@ from pytest_k8sha.core.text import plural_of
 from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.catalogue import SUITES, Catalogue
 from pytest_k8sha.rules.check_index import function_of
-from pytest_k8sha.rules.tenancy import mapping, object_summary, template
-from pytest_k8sha.rules.tenancy.access import HARMLESS, Pair, Rule
-from pytest_k8sha.suites.tenancy import visibility
+from pytest_k8sha.rules.tenancy import template
+from pytest_k8sha.rules.tenancy.discovery import mapping
+from pytest_k8sha.rules.tenancy.failure_state import object_summary
+from pytest_k8sha.rules.tenancy.permissions.access import HARMLESS, Pair, Rule
+from pytest_k8sha.suites.tenancy.rbac import visibility
 from pytest_k8sha.systems.longhorn.checks import LONGHORN
 from pytest_k8sha.systems.minio.checks import MINIO
 from pytest_k8sha.systems.rook.checks import CEPH

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.rules.check_index import function_of
 
 

@@ -11,10 +11,11 @@ from typing import Any
 import pytest
 
 from ci.generators import systems
-from pytest_k8sha.faults.probes import control_plane, managed_control_plane
-from pytest_k8sha.rules.workloads import container_shutdown, ingresses
+from pytest_k8sha.faults.probes.cluster_health import control_plane, managed_control_plane
 from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.rules.workloads.namespaces import is_system
+from pytest_k8sha.rules.workloads.networking import ingresses
+from pytest_k8sha.rules.workloads.pod_specs import container_shutdown
 from pytest_k8sha.systems.chaos_mesh import install
 from pytest_k8sha.systems.csi_snapshots import snapshots
 from pytest_k8sha.systems.ingress_nginx import ingress_controllers as ingress_nginx
@@ -51,10 +52,10 @@ FILES = {"apply.sh", "docker-entrypoint.sh", *(path.name for path in PACKAGE.rgl
 
 NAMES_ALONE = {
     "clusters/verbs/partial_objects.py",
-    "reports/openreports.py",
+    "reports/formats/openreports.py",
     "rules/permissions.py",
     "rules/lint/manifest_set.py",
-    "rules/lint/skipped.py",
+    "rules/lint/sources/skipped.py",
     "systems/velero/readiness.py",
 }
 """They list kinds that a trial restore leaves out, that a role covers, and that make other objects, or they

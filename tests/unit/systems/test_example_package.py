@@ -13,8 +13,8 @@ import yaml
 from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.registry import TYPE_NAMES
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import bundled
 from tests.example_system import CHECK, FIXTURES, MUTANT, PACKAGE, PROJECT, broken
 

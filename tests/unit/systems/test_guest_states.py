@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.kube.patches import merge
+from pytest_k8sha.core.kubernetes.patches import merge
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.systems.cluster_api import checks as cluster_api
 from pytest_k8sha.systems.kamaji import checks as kamaji

@@ -9,14 +9,14 @@ import pytest
 import yaml
 
 from pytest_k8sha import Judge
-from pytest_k8sha.clusters.kube.objects import group_of
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.registry import systems
-from pytest_k8sha.rules.lint import files
 from pytest_k8sha.rules.lint.containers.pods import Scope
+from pytest_k8sha.rules.lint.for_systems.text_files import TextFile, mistakes_in
 from pytest_k8sha.rules.lint.linter import lint
-from pytest_k8sha.rules.lint.text_files import TextFile, mistakes_in
+from pytest_k8sha.rules.lint.sources import files
 from pytest_k8sha.systems.argo_cd import checks as argo_cd
 from pytest_k8sha.systems.calico.policy_rules import policy_mistakes
 from pytest_k8sha.systems.cilium import checks as cilium

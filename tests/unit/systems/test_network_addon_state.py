@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from pytest_k8sha.clusters.fleet import Fleet
-from pytest_k8sha.clusters.kube.execute import Executed
+from pytest_k8sha.clusters.kube.streaming.execute import Executed
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.multicluster.federation import Plan

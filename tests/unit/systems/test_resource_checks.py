@@ -10,12 +10,12 @@ from typing import Any
 import pytest
 
 from pytest_k8sha import extension
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import ApiError, UsageError
 from pytest_k8sha.core.model import Impact, Verdict
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.extension import Judge, NotEvaluated, Object, Problem, resource_check
 from pytest_k8sha.rules.catalogue import spec_of
-from pytest_k8sha.rules.lint.skipped import RELEASES
+from pytest_k8sha.rules.lint.sources.skipped import RELEASES
 from pytest_k8sha.rules.workloads.resource_checks import ResourceRule, combine, resource_rule_of
 
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.kube.objects import labels_of, name_of
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.workloads.model import Inventory, Workload
 from tests.integration.whatif.helpers import comparison, random_setups, real_faults, rule_verdicts

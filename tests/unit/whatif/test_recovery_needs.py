@@ -9,8 +9,8 @@ import pytest
 
 from pytest_k8sha.clusters.dependencies.edges import Edge
 from pytest_k8sha.clusters.dependencies.graph import DependencyMap
+from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import NodeAutoscalers
 from pytest_k8sha.rules.workloads.model import Inventory
-from pytest_k8sha.rules.workloads.node_autoscalers import NodeAutoscalers
 from pytest_k8sha.systems.karpenter import launches
 from pytest_k8sha.whatif.admission import Replacement, Webhook
 from pytest_k8sha.whatif.future_pods import prediction

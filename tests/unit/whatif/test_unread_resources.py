@@ -9,7 +9,7 @@ from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy.network.rules import Rules
-from pytest_k8sha.suites.availability import rehearsed_changes
+from pytest_k8sha.suites.availability.rehearsals import rehearsed_changes
 from pytest_k8sha.whatif.change import rehearsal as change_rehearsal
 from pytest_k8sha.whatif.change.pruning import Pruning
 from pytest_k8sha.whatif.change.states import Rehearsal, State

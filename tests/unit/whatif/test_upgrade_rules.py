@@ -13,7 +13,7 @@ from pytest_k8sha.clusters.providers.twin.redaction import redact
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability import upgrade_readiness as checks
+from pytest_k8sha.suites.availability.rehearsals import upgrade_readiness as checks
 from pytest_k8sha.whatif.selection import WhatIf
 from pytest_k8sha.whatif.upgrade import api_usage, skew, versions
 from pytest_k8sha.whatif.upgrade.node_labels import CONTROL_PLANE, MASTER

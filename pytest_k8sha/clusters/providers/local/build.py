@@ -19,8 +19,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.local.progress import ProgressReporter, span
-from pytest_k8sha.core import clock, files, processes, temporary
+from pytest_k8sha.core import clock, files, temporary
 from pytest_k8sha.core.errors import ProgramUnavailable
+from pytest_k8sha.core.runtime import processes
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.base import Progress

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.providers.local import egress, kubeconfigs
 from pytest_k8sha.clusters.providers.local.kubeconfigs import CLIENTS
 from pytest_k8sha.clusters.providers.local.layout import ETCD_SOCKET, Layout, Member
-from pytest_k8sha.core.processes import usable_cores
+from pytest_k8sha.core.runtime.processes import usable_cores
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.local.options import LocalOptions

@@ -6,7 +6,7 @@ import shutil
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.local.components import Family

@@ -6,11 +6,14 @@ import contextlib
 import json
 import socket
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.providers.local import layout
-from pytest_k8sha.core import files, processes
+from pytest_k8sha.core import files
 from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError, UsageError
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.runtime import processes
 
 _ORDER_TIMEOUT = 30.0
 _DOWN_TIMEOUT = 30.0

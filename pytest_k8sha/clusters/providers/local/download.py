@@ -27,8 +27,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.local.progress import ProgressReporter
-from pytest_k8sha.core import files, trust_store, wait
+from pytest_k8sha.core import files, wait
 from pytest_k8sha.core.errors import ChecksumMismatch, EnvironmentFailure
+from pytest_k8sha.core.network import trust_store
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.base import Progress

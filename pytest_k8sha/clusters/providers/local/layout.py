@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core import api_only
+from pytest_k8sha.core.network import api_only
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.etcd import EtcdAccess

@@ -9,8 +9,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.runtime import processes
 
 _PAUSES = (0.5, 1.0, 2.0, 4.0, 8.0)
 """Seconds before a program that ended by itself is started again: the kubelet does the same for a static pod. It is

@@ -16,8 +16,10 @@ from pytest_k8sha.clusters.providers.local import build, conda, download
 from pytest_k8sha.clusters.providers.local.commands import ETCDCTL, ETCDUTL, KUBECTL
 from pytest_k8sha.clusters.providers.local.components import KUBERNETES
 from pytest_k8sha.clusters.providers.local.progress import ProgressReporter, span
-from pytest_k8sha.core import api_only, files, processes
+from pytest_k8sha.core import files
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable, WaitTimeout
+from pytest_k8sha.core.network import api_only
+from pytest_k8sha.core.runtime import processes
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.base import Progress

@@ -19,8 +19,9 @@ from pytest_k8sha.clusters.providers.local.layout import CLOSED_PORT, UNROUTED, 
 from pytest_k8sha.clusters.providers.local.options import LocalOptions
 from pytest_k8sha.clusters.providers.local.startup import Startup
 from pytest_k8sha.clusters.providers.local.storage import LocalStorage
-from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import EnvironmentFailure
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import Settings
 
 if TYPE_CHECKING:

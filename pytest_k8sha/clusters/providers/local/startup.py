@@ -20,9 +20,10 @@ from pytest_k8sha.clusters.providers.local import commands, layout, ports
 from pytest_k8sha.clusters.providers.local.components import server_gates
 from pytest_k8sha.clusters.providers.local.control import Control, SupervisorGone, end_supervisor
 from pytest_k8sha.clusters.providers.local.layout import Layout, Member
-from pytest_k8sha.core import clock, processes, wait
+from pytest_k8sha.core import clock, wait
 from pytest_k8sha.core.errors import K8shaError, StartFailed, WaitTimeout
 from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.runtime import processes
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.etcd import Etcd

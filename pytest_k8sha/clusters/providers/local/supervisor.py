@@ -37,8 +37,9 @@ from pytest_k8sha.clusters.providers.local.health import Prober
 from pytest_k8sha.clusters.providers.local.links import Links
 from pytest_k8sha.clusters.providers.local.ports import Hold
 from pytest_k8sha.clusters.providers.local.processes import Child
-from pytest_k8sha.core import clock, files, processes
+from pytest_k8sha.core import clock, files
 from pytest_k8sha.core.errors import K8shaError, UsageError
+from pytest_k8sha.core.runtime import processes
 
 _STORE = "etcd"
 _SERVER = "kube-apiserver"

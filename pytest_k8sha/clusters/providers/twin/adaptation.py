@@ -7,7 +7,10 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.dependencies import declared
-from pytest_k8sha.clusters.kube.objects import (
+from pytest_k8sha.clusters.providers.local.commands import HEARTBEAT_LABEL
+from pytest_k8sha.clusters.providers.twin import origin
+from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot, annotated
+from pytest_k8sha.core.kubernetes.objects import (
     annotations_of,
     is_being_deleted,
     is_ready,
@@ -16,9 +19,6 @@ from pytest_k8sha.clusters.kube.objects import (
     owner_of,
     value_at,
 )
-from pytest_k8sha.clusters.providers.local.commands import HEARTBEAT_LABEL
-from pytest_k8sha.clusters.providers.twin import origin
-from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot, annotated
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object

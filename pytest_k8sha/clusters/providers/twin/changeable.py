@@ -6,8 +6,8 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.changes import managed_by
-from pytest_k8sha.clusters.kube.objects import group_of, value_at
 from pytest_k8sha.clusters.providers.twin.controllers import WORKLOADS
+from pytest_k8sha.core.kubernetes.objects import group_of, value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object

@@ -5,8 +5,8 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import is_being_deleted, is_ready, name_of, value_at
 from pytest_k8sha.clusters.providers.twin.gaps import listed
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, is_ready, name_of, value_at
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:

@@ -21,7 +21,7 @@ from pytest_k8sha.clusters.providers.twin import versions
 from pytest_k8sha.clusters.providers.twin.resources import MAX_OBJECT_BYTES
 from pytest_k8sha.core.errors import StartFailed
 from pytest_k8sha.core.model import Impact, nonce
-from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:

@@ -6,10 +6,10 @@ from collections.abc import Collection
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import group_of, name_of, value_at
 from pytest_k8sha.clusters.providers.twin.policies import POLICIES
 from pytest_k8sha.clusters.providers.twin.resources import DEFINITIONS
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot, annotated
+from pytest_k8sha.core.kubernetes.objects import group_of, name_of, value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object

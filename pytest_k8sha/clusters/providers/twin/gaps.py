@@ -6,7 +6,6 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, group_of, name_of, owner_of, value_at
 from pytest_k8sha.clusters.providers.twin import policies, versions
 from pytest_k8sha.clusters.providers.twin.definitions import HAD_WEBHOOK
 from pytest_k8sha.clusters.providers.twin.resources import (
@@ -17,6 +16,13 @@ from pytest_k8sha.clusters.providers.twin.resources import (
 from pytest_k8sha.clusters.providers.twin.snapshot import is_forbidden
 from pytest_k8sha.core import commands, text
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.objects import (
+    annotations_of,
+    group_of,
+    name_of,
+    owner_of,
+    value_at,
+)
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES
 
 if TYPE_CHECKING:

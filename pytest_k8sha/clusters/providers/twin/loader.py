@@ -8,7 +8,6 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.clusters.kube.objects import condition, name_of, value_at
 from pytest_k8sha.clusters.providers.local import nodes
 from pytest_k8sha.clusters.providers.local.commands import (
     APISERVER,
@@ -35,6 +34,7 @@ from pytest_k8sha.clusters.providers.twin.resources import (
     is_built_in,
 )
 from pytest_k8sha.clusters.providers.twin.store import Store
+from pytest_k8sha.core.kubernetes.objects import condition, name_of, value_at
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import Any
 
-from pytest_k8sha.clusters.kube.names import is_path_segment
-from pytest_k8sha.clusters.kube.objects import group_of, name_of
 from pytest_k8sha.clusters.providers.twin.policies import BINDINGS, POLICIES
 from pytest_k8sha.clusters.providers.twin.resources import (
     BUILT_IN_GROUPS,
@@ -13,6 +11,8 @@ from pytest_k8sha.clusters.providers.twin.resources import (
     REVISIONS,
     is_built_in,
 )
+from pytest_k8sha.core.kubernetes.names import is_path_segment
+from pytest_k8sha.core.kubernetes.objects import group_of, name_of
 
 # A shape is a type, a list with the shape of its items, or a mapping. "?" marks an optional key, and "*" is every key.
 _STRINGS = {"*": str}

@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING
 
 from pydantic import Field
 
-from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.clusters.providers.local.commands import SERVICE_RANGE
 from pytest_k8sha.clusters.providers.local.options import LocalOptions, Words
 from pytest_k8sha.clusters.providers.twin.control_plane import ADMISSION_PLUGINS
 from pytest_k8sha.clusters.usage.options import MonitoringOptions
-from pytest_k8sha.core.processes import usable_cores
+from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.runtime.processes import usable_cores
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot

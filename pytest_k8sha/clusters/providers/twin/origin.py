@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.capabilities import ANNOTATION_COPY_OF
 from pytest_k8sha.clusters.dependencies import declared
 from pytest_k8sha.clusters.dependencies.graph import DependencyMap
-from pytest_k8sha.clusters.kube.objects import annotations_of, name_of
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot, annotated
 from pytest_k8sha.core.errors import EnvironmentFailure
+from pytest_k8sha.core.kubernetes.objects import annotations_of, name_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object

@@ -7,10 +7,10 @@ import re
 from itertools import chain
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, group_of, name_of, value_at
 from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot, annotated
+from pytest_k8sha.core.kubernetes.objects import annotations_of, group_of, name_of, value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object

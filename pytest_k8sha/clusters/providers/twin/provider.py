@@ -191,7 +191,7 @@ def _source_facts(
 def _read(request: Request, options: TwinOptions) -> ClusterSnapshot:
     """Takes a snapshot of the source's context, with a client that can only read."""
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.kube.list_cache import Snapshot
+    from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
     from pytest_k8sha.clusters.providers.twin import reader
     from pytest_k8sha.core.safety.guard import Guard
 

@@ -10,9 +10,8 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.dependencies.declared import declared_map
-from pytest_k8sha.clusters.kube.data_keys import without_masking
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
-from pytest_k8sha.clusters.kube.summaries import Summaries, summarize
+from pytest_k8sha.clusters.kube.listing.data_keys import without_masking
+from pytest_k8sha.clusters.kube.listing.summaries import Summaries, summarize
 from pytest_k8sha.clusters.providers.twin import adaptation, definitions, origin, policies
 from pytest_k8sha.clusters.providers.twin.redaction import redact, redact_all
 from pytest_k8sha.clusters.providers.twin.resources import (
@@ -28,12 +27,14 @@ from pytest_k8sha.clusters.providers.twin.snapshot import (
     remedy_for,
 )
 from pytest_k8sha.clusters.usage.reader import read_control_plane, read_usage
-from pytest_k8sha.core import clock, garbage_collection
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, RequestError
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.runtime import garbage_collection
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.discovery import Kind
-    from pytest_k8sha.clusters.kube.list_cache import Snapshot
+    from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
     from pytest_k8sha.clusters.kube.resources import Object
 
 _UNCACHED = ("secrets", "configmaps", DEFINITIONS)

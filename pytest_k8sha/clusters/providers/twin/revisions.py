@@ -9,8 +9,8 @@ import uuid
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import labels_of, name_of, owner_of, value_at
 from pytest_k8sha.clusters.providers.twin.resources import REVISIONS
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, owner_of, value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client

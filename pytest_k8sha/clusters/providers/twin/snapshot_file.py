@@ -12,7 +12,7 @@ from typing import Annotated, Any, BinaryIO, NoReturn
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from pytest_k8sha.clusters.dependencies.graph import DependencyMap
-from pytest_k8sha.clusters.kube.list_cache import Compactor
+from pytest_k8sha.clusters.kube.listing.list_cache import Compactor
 from pytest_k8sha.clusters.kube.resources import PAGE, Object
 from pytest_k8sha.clusters.providers.twin import definitions, object_validation, policies
 from pytest_k8sha.clusters.providers.twin.redaction import redact_all
@@ -20,8 +20,9 @@ from pytest_k8sha.clusters.providers.twin.resources import MAX_OBJECT_BYTES, REQ
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 from pytest_k8sha.clusters.usage import stored
 from pytest_k8sha.clusters.usage.model import NOT_RECORDED, Peaks, Usage
-from pytest_k8sha.core import files, garbage_collection
+from pytest_k8sha.core import files
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.core.runtime import garbage_collection
 from pytest_k8sha.core.text import one_line
 
 FORMAT = "k8sha-snapshot"

@@ -9,7 +9,8 @@ from enum import Enum, auto
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import (
+from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.objects import (
     is_being_deleted,
     is_terminated,
     labels_of,
@@ -17,7 +18,6 @@ from pytest_k8sha.clusters.kube.objects import (
     owner_of,
     value_at,
 )
-from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Purpose
 from pytest_k8sha.rules.workloads import inventory as inventories
 from pytest_k8sha.rules.workloads.purposes import purposes

@@ -7,8 +7,8 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.dependencies.declared import declared_map
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.disaster_recovery.backup.coverage.claims import Content, claim_volumes
 from pytest_k8sha.disaster_recovery.backup.coverage.recency import Recency, recency
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import BackupTool, Coverage, State

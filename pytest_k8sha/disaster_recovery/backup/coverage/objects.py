@@ -5,12 +5,12 @@ from __future__ import annotations
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.timestamps import seconds_of
 from pytest_k8sha.clusters.providers.twin import origin
 from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
 from pytest_k8sha.clusters.providers.twin.snapshot import remedy_for
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

@@ -9,9 +9,9 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import group_of, name_of, value_at
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.objects import group_of, name_of, value_at
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.disaster_recovery.backup.coverage.claims import Content
 from pytest_k8sha.disaster_recovery.backup.coverage.cronjobs import is_backup_container

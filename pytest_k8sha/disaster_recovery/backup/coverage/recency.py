@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.timestamps import hours, seconds_of
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.kubernetes.timestamps import hours, seconds_of
 from pytest_k8sha.disaster_recovery.backup.coverage.objects import REDACTED, is_redacted
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import RECENT, Coverage, State
 from pytest_k8sha.disaster_recovery.backup.schedules import allowed_age

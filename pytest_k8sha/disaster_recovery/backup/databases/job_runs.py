@@ -6,8 +6,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import controller
-from pytest_k8sha.clusters.kube.timestamps import seconds_of
+from pytest_k8sha.core.kubernetes.objects import controller
+from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import value_at
-from pytest_k8sha.clusters.kube.quantity import parse
+from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.disaster_recovery.backup.databases.dump_files import DUMPS
 from pytest_k8sha.disaster_recovery.backup.helper_pod import HOME
-from pytest_k8sha.rules.workloads.injectors import SIDECAR_INJECTORS
+from pytest_k8sha.rules.workloads.admission.injectors import SIDECAR_INJECTORS
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object

@@ -9,10 +9,10 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters import helper_pods
-from pytest_k8sha.clusters.kube.execute import Executed, execute, upload
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.clusters.kube.streaming.execute import Executed, execute, upload
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.disaster_recovery.backup.databases import scratch_manifest
 from pytest_k8sha.disaster_recovery.backup.databases.dump_files import DUMPS

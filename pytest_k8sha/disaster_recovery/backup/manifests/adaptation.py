@@ -11,10 +11,10 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, condition, value_at
+from pytest_k8sha.core.kubernetes import pod_resources
+from pytest_k8sha.core.kubernetes.objects import annotations_of, condition, value_at
 from pytest_k8sha.disaster_recovery.backup.manifests import tokens
 from pytest_k8sha.disaster_recovery.backup.outcome.state import CLAIM, VOLUME, volume_key
-from pytest_k8sha.rules.workloads import pod_resources
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object

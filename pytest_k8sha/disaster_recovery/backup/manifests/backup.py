@@ -16,7 +16,6 @@ from pydantic import AwareDatetime, BaseModel, Field, ValidationError
 from pytest_k8sha import __version__
 from pytest_k8sha.clusters.kube import manifests, normalize
 from pytest_k8sha.clusters.kube.normalize import group_of
-from pytest_k8sha.clusters.kube.objects import condition, controller, is_being_deleted, value_at
 from pytest_k8sha.clusters.kube.resources import Object, Resource
 from pytest_k8sha.core import limits
 from pytest_k8sha.core.errors import (
@@ -27,10 +26,11 @@ from pytest_k8sha.core.errors import (
     NotEvaluated,
     UsageError,
 )
+from pytest_k8sha.core.kubernetes.objects import condition, controller, is_being_deleted, value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.disaster_recovery.backup.manifests import archive, tokens
-from pytest_k8sha.faults.probes import control_plane
+from pytest_k8sha.faults.probes.cluster_health import control_plane
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

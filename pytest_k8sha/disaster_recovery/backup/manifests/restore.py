@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import normalize
 from pytest_k8sha.clusters.kube.manifests import ORDER
-from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.clusters.providers.local import sealing
 from pytest_k8sha.core.errors import ApiError, K8shaError, NotEvaluated, UsageError, WaitTimeout
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup.manifests import tokens

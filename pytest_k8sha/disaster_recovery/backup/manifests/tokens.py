@@ -7,7 +7,7 @@ import re
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import normalize
-from pytest_k8sha.clusters.kube.objects import annotations_of, name_of
+from pytest_k8sha.core.kubernetes.objects import annotations_of, name_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.errors import Inconclusive, UsageError
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.disaster_recovery.backup.namespaces import claim_mounts
 from pytest_k8sha.disaster_recovery.backup.namespaces.method import (

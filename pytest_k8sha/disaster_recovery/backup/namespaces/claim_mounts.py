@@ -9,13 +9,13 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters import helper_pods
-from pytest_k8sha.clusters.kube.objects import controller, is_ready, labels_of, name_of, value_at
-from pytest_k8sha.clusters.kube.quantity import format_quantity, parse
 from pytest_k8sha.core.errors import WaitFailed, WaitTimeout
+from pytest_k8sha.core.kubernetes import pod_resources
+from pytest_k8sha.core.kubernetes.objects import controller, is_ready, labels_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.quantity import format_quantity, parse
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.disaster_recovery.backup.namespaces.method import RestoreFailed
 from pytest_k8sha.disaster_recovery.backup.outcome.state import CLAIM, VOLUME
-from pytest_k8sha.rules.workloads import pod_resources
 from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names
 
 if TYPE_CHECKING:

@@ -8,14 +8,14 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import normalize
-from pytest_k8sha.clusters.kube.objects import (
+from pytest_k8sha.core.errors import Inconclusive, UsageError
+from pytest_k8sha.core.kubernetes.objects import (
     is_being_deleted,
     is_terminated,
     labels_of,
     name_of,
     value_at,
 )
-from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.core.model import LABEL_RUN
 from pytest_k8sha.disaster_recovery.backup.manifests.adaptation import adapt
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key, inventory

@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters import volume_cleanup
+from pytest_k8sha.clusters.cleanup import volume_cleanup
 from pytest_k8sha.clusters.kube import normalize
-from pytest_k8sha.clusters.kube.objects import is_being_deleted
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.core.wait import await_no_problem, eventually
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.errors import ApiError, ImpactRefused, RequestError
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.rules import denial
 from pytest_k8sha.rules.workloads.restarts.admission import reads_user
 

@@ -6,11 +6,11 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.dependencies.routes import GATEWAY_API, ROUTE_KINDS, ingress_references
-from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.disaster_recovery.backup.outcome.state import CLAIM
-from pytest_k8sha.rules.workloads.pod_references import Reference, references
+from pytest_k8sha.rules.workloads.pod_specs.pod_references import Reference, references
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object

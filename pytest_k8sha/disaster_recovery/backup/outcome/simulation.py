@@ -11,11 +11,12 @@ from collections.abc import Collection, Iterator, Mapping
 from math import ceil
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.clusters.kube.objects import condition, labels_of, value_at
 from pytest_k8sha.clusters.providers.local import nodes
 from pytest_k8sha.clusters.providers.local.commands import HEARTBEAT_LABEL
 from pytest_k8sha.clusters.providers.local.options import LocalOptions
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes import pod_resources
+from pytest_k8sha.core.kubernetes.objects import condition, labels_of, value_at
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.disaster_recovery.backup.outcome.node_labels import required_labels
@@ -27,7 +28,6 @@ from pytest_k8sha.disaster_recovery.backup.outcome.state import (
     template_of,
     volume_key,
 )
-from pytest_k8sha.rules.workloads import pod_resources
 from pytest_k8sha.rules.workloads.model import HOST
 from pytest_k8sha.rules.workloads.scheduler.node_affinity import NODE_NAME
 

@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import controller, is_being_deleted, is_serving, value_at
+from pytest_k8sha.core.kubernetes.objects import controller, is_being_deleted, is_serving, value_at
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names
 

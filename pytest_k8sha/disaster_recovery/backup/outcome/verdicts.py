@@ -6,7 +6,8 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import (
+from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import (
     condition,
     is_ready,
     labels_of,
@@ -14,8 +15,8 @@ from pytest_k8sha.clusters.kube.objects import (
     value_at,
     waiting_reason,
 )
-from pytest_k8sha.clusters.kube.selectors import covers
-from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.pod_resources import containers
+from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.disaster_recovery.backup.outcome import simulation
@@ -28,8 +29,7 @@ from pytest_k8sha.disaster_recovery.backup.outcome.state import (
     template_of,
     volume_key,
 )
-from pytest_k8sha.rules.workloads.pod_references import references
-from pytest_k8sha.rules.workloads.pod_resources import containers
+from pytest_k8sha.rules.workloads.pod_specs.pod_references import references
 from pytest_k8sha.rules.workloads.workload import ports_of
 
 if TYPE_CHECKING:

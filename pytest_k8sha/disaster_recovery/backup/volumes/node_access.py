@@ -9,7 +9,7 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.core.processes import Completed
+    from pytest_k8sha.core.runtime.processes import Completed
 
 
 class NodeAccess(Protocol):

@@ -6,18 +6,18 @@ from hashlib import sha256
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube import quantity
-from pytest_k8sha.clusters.kube.objects import container_statuses, name_of
 from pytest_k8sha.core.errors import ImpactRefused, Inconclusive, UsageError
+from pytest_k8sha.core.kubernetes import quantity
+from pytest_k8sha.core.kubernetes.objects import container_statuses, name_of
 from pytest_k8sha.core.model import Impact, nonce
 from pytest_k8sha.disaster_recovery.backup.volumes import file_digests
 from pytest_k8sha.disaster_recovery.backup.volumes.node_access import node_access
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.execute import Executed
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.core.processes import Completed
+    from pytest_k8sha.clusters.kube.streaming.execute import Executed
+    from pytest_k8sha.core.runtime.processes import Completed
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 

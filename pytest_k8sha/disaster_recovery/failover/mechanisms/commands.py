@@ -6,8 +6,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from pytest_k8sha.clusters.kube.manifests import fill
-from pytest_k8sha.core import http_request, processes
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable
+from pytest_k8sha.core.network import http_request
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.disaster_recovery.failover.mechanisms.base import (
     MechanismFailed,
     Status,

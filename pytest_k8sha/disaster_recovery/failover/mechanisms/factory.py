@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.errors import ApiError, RequestError, UsageError
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.disaster_recovery.failover.mechanisms.base import (
     MechanismFailed,
     Pointed,

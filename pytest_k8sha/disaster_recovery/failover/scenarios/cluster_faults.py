@@ -11,10 +11,11 @@ from typing import TYPE_CHECKING, Any, Self
 
 from pydantic import model_validator
 
-from pytest_k8sha.clusters import undo
-from pytest_k8sha.clusters.undo_names import ACTION
-from pytest_k8sha.core import clock, http_request
+from pytest_k8sha.clusters.cleanup import undo
+from pytest_k8sha.clusters.cleanup.undo_names import ACTION
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError, NotEvaluated
+from pytest_k8sha.core.network import http_request
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.disaster_recovery.failover.mechanisms.commands import perform
 from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Target

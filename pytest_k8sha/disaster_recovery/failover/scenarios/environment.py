@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters import undo
+from pytest_k8sha.clusters.cleanup import undo
+from pytest_k8sha.clusters.cleanup.undo_names import HOME, PATCH
 from pytest_k8sha.clusters.identity import distinct
-from pytest_k8sha.clusters.undo_names import HOME, PATCH
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
 from pytest_k8sha.core.lazy import cached_property

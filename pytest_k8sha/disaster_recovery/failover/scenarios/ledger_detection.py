@@ -7,11 +7,11 @@ from contextlib import suppress
 from http import HTTPStatus
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters import undo
-from pytest_k8sha.clusters.undo_names import BOOK
-from pytest_k8sha.core import http_request
+from pytest_k8sha.clusters.cleanup import undo
+from pytest_k8sha.clusters.cleanup.undo_names import BOOK
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, WaitTimeout
 from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.network import http_request
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.failover.scenarios.traffic import forget
 from pytest_k8sha.faults.probes.target import Target

@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
+from pytest_k8sha.faults.probes.cluster_health.transition import ObservedTransition
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.polling import Poller
-from pytest_k8sha.faults.probes.transition import ObservedTransition
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.failover.mechanisms.base import Mechanism

@@ -9,18 +9,19 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
-from pytest_k8sha.core import clock, http_request
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
+from pytest_k8sha.core.network import http_request
 from pytest_k8sha.disaster_recovery.failover.mechanisms.base import Mechanism, MechanismFailed
 from pytest_k8sha.disaster_recovery.failover.scenarios import ledger_detection
 from pytest_k8sha.disaster_recovery.failover.scenarios.mechanism_watch import Look
 from pytest_k8sha.disaster_recovery.failover.scenarios.traffic import Traffic, Writes
 from pytest_k8sha.faults.probes.availability import availability
+from pytest_k8sha.faults.probes.clients.protocols import KEPT
+from pytest_k8sha.faults.probes.data_loss.split_brain import AcknowledgedWrite
 from pytest_k8sha.faults.probes.measurement import Measurement
 from pytest_k8sha.faults.probes.outage import Fault, Outage
-from pytest_k8sha.faults.probes.protocols import KEPT
 from pytest_k8sha.faults.probes.sample import Outcome, Sample
-from pytest_k8sha.faults.probes.split_brain import AcknowledgedWrite
 from pytest_k8sha.faults.probes.target import Target
 
 if TYPE_CHECKING:

@@ -9,27 +9,28 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
-from pytest_k8sha.clusters import undo
-from pytest_k8sha.clusters.undo_names import BOOK
-from pytest_k8sha.core import clock, http_request
+from pytest_k8sha.clusters.cleanup import undo
+from pytest_k8sha.clusters.cleanup.undo_names import BOOK
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import EnvironmentFailure, Inconclusive, K8shaError
 from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.network import http_request
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.availability import Probe, availability
-from pytest_k8sha.faults.probes.ledger import Ledger
+from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
+from pytest_k8sha.faults.probes.data_loss.split_brain import AcknowledgedWrite, taken
+from pytest_k8sha.faults.probes.data_loss.stores import HttpStore
 from pytest_k8sha.faults.probes.measurement import Measurement
-from pytest_k8sha.faults.probes.split_brain import AcknowledgedWrite, taken
-from pytest_k8sha.faults.probes.stores import HttpStore
 from pytest_k8sha.faults.probes.target import Target
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.failover.plan import Service
+    from pytest_k8sha.faults.probes.data_loss.loss import Loss
+    from pytest_k8sha.faults.probes.data_loss.writer import LedgerWriter
+    from pytest_k8sha.faults.probes.data_loss.writes import Record
     from pytest_k8sha.faults.probes.interval import Interval
-    from pytest_k8sha.faults.probes.loss import Loss
     from pytest_k8sha.faults.probes.outage import Fault, Outage
-    from pytest_k8sha.faults.probes.writer import LedgerWriter
-    from pytest_k8sha.faults.probes.writes import Record
 
 RATE = 10.0
 """Reads, and writes, per second."""

@@ -9,17 +9,17 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.disaster_recovery.failover.scenarios.traffic import RATE
+from pytest_k8sha.faults.probes.data_loss.split_brain import AcknowledgedWrite, writer_terms
 from pytest_k8sha.faults.probes.interval import Interval, worst
 from pytest_k8sha.faults.probes.outage import Fault, Outage, span
 from pytest_k8sha.faults.probes.sample import Outcome
-from pytest_k8sha.faults.probes.split_brain import AcknowledgedWrite, writer_terms
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.failover.scenarios.alert_watch import AlertWatcher
     from pytest_k8sha.disaster_recovery.failover.scenarios.environment import Return
     from pytest_k8sha.disaster_recovery.failover.scenarios.mechanism_watch import Watch
     from pytest_k8sha.faults.chaos.experiment import Report
-    from pytest_k8sha.faults.probes.loss import Loss
+    from pytest_k8sha.faults.probes.data_loss.loss import Loss
 
 
 @dataclass

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Literal
 
-from pytest_k8sha.clusters.kube.execute import execute
+from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import (
     ApiError,

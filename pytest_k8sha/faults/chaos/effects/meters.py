@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from operator import not_
 from typing import TYPE_CHECKING, Literal, Protocol
 
-from pytest_k8sha.clusters.kube.objects import container_statuses, is_being_deleted, is_ready
 from pytest_k8sha.core.errors import Inconclusive, RequestError, WaitTimeout
+from pytest_k8sha.core.kubernetes.objects import container_statuses, is_being_deleted, is_ready
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.engine import Observation
 

@@ -6,7 +6,7 @@ import re
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.execute import Executed, execute
+from pytest_k8sha.clusters.kube.streaming.execute import Executed, execute
 from pytest_k8sha.core.errors import Inconclusive, RequestError
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.faults.chaos.effects.meters import name_of

@@ -7,13 +7,13 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import condition, container_statuses, value_at
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.kubernetes.objects import condition, container_statuses, value_at
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.faults.chaos import preflight
 from pytest_k8sha.faults.chaos.effects.meters import name_of
 from pytest_k8sha.rules.workloads import operators
-from pytest_k8sha.rules.workloads.budgets import bound, desired_healthy
+from pytest_k8sha.rules.workloads.disruptions.budgets import bound, desired_healthy
 from pytest_k8sha.rules.workloads.model import (
     age,
     budget_selects,

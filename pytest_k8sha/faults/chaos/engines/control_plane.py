@@ -22,7 +22,8 @@ from pytest_k8sha.core.errors import (
 )
 from pytest_k8sha.faults.chaos import preflight
 from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Plan, Target
-from pytest_k8sha.faults.probes import control_plane, tls_handshake
+from pytest_k8sha.faults.probes.clients import tls_handshake
+from pytest_k8sha.faults.probes.cluster_health import control_plane
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

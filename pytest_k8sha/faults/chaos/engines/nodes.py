@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters import undo
-from pytest_k8sha.clusters.kube.objects import controller, labels_of, name_of
-from pytest_k8sha.clusters.kube.selectors import selects
-from pytest_k8sha.clusters.undo import Undo
+from pytest_k8sha.clusters.cleanup import undo
+from pytest_k8sha.clusters.cleanup.undo import Undo
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, RequestError, UsageError
+from pytest_k8sha.core.kubernetes.objects import controller, labels_of, name_of
+from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.faults.chaos import preflight
 from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Plan, Target
 from pytest_k8sha.faults.chaos.engines.blocking_budgets import (
@@ -21,7 +21,7 @@ from pytest_k8sha.faults.chaos.engines.blocking_budgets import (
 from pytest_k8sha.faults.chaos.engines.partition import api_endpoints, provider_partitions
 from pytest_k8sha.faults.chaos.engines.pods import evict
 from pytest_k8sha.faults.chaos.spec import ExperimentSpec, Nodes, order
-from pytest_k8sha.rules.workloads import node_roles
+from pytest_k8sha.rules.workloads.cluster_nodes import node_roles
 from pytest_k8sha.rules.workloads.model import CONTROL_PLANE, ZONE, is_ready
 
 if TYPE_CHECKING:

@@ -9,11 +9,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, cast
 
-from pytest_k8sha.clusters.kube.objects import labels_of
-from pytest_k8sha.clusters.kube.selectors import covers
 from pytest_k8sha.clusters.providers.base import Address, SupportsPartitions
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.objects import labels_of
+from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.faults.chaos import preflight

@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import container_statuses, labels_of
-from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.core.errors import ApiError, Inconclusive, UsageError
+from pytest_k8sha.core.kubernetes.objects import container_statuses, labels_of
+from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.faults.chaos import preflight

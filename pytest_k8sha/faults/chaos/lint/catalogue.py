@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.faults.chaos.lint import k8sha_experiment
-from pytest_k8sha.rules.lint.chaos_linters import CHAOS_LINTERS
 from pytest_k8sha.rules.lint.engine import documents, structure
 from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.rules.lint.for_systems.chaos_linters import CHAOS_LINTERS
 
 if TYPE_CHECKING:
     from types import ModuleType

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.faults.chaos.terms import ACCEPT, GROUP, PREFIX, unknown_annotations
-from pytest_k8sha.rules.lint.chaos_linters import CHAOS_LINTERS
 from pytest_k8sha.rules.lint.engine.finding import Report, Rule
+from pytest_k8sha.rules.lint.for_systems.chaos_linters import CHAOS_LINTERS
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node

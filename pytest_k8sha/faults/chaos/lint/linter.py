@@ -13,11 +13,15 @@ from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.faults.chaos import terms
 from pytest_k8sha.faults.chaos.lint import k8sha_experiment
 from pytest_k8sha.faults.chaos.lint.catalogue import rules
-from pytest_k8sha.rules.lint.chaos_linters import CHAOS_LINTERS, Identity, ManifestLinter
 from pytest_k8sha.rules.lint.engine import source, structure
 from pytest_k8sha.rules.lint.engine.documents import TWICE, UNREADABLE, objects, version_and_kind
 from pytest_k8sha.rules.lint.engine.finding import LintFinding, Report, Rule
 from pytest_k8sha.rules.lint.engine.result import LintResult, apart_by_comments, split
+from pytest_k8sha.rules.lint.for_systems.chaos_linters import (
+    CHAOS_LINTERS,
+    Identity,
+    ManifestLinter,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.engine.shapes import Bundle

@@ -25,10 +25,10 @@ from pytest_k8sha.faults.service_tests.writes.stream import WriteStream
 from pytest_k8sha.faults.service_tests.writes.timeline import WritesTimeline
 
 if TYPE_CHECKING:
+    from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
+    from pytest_k8sha.faults.probes.data_loss.writes import Record
     from pytest_k8sha.faults.probes.interval import Interval
-    from pytest_k8sha.faults.probes.ledger import Ledger
     from pytest_k8sha.faults.probes.objective import Clause
-    from pytest_k8sha.faults.probes.writes import Record
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
 

@@ -8,11 +8,11 @@ from contextlib import contextmanager
 from hashlib import sha256
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.execute import Executed
+from pytest_k8sha.clusters.kube.streaming.execute import Executed
 from pytest_k8sha.core.errors import ImpactRefused, NodesSimulated, UsageError
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.faults.probes.writes import Outcome, Record
+from pytest_k8sha.faults.probes.data_loss.writes import Outcome, Record
 from pytest_k8sha.faults.service_tests.writes.store import ClusterStore, StoreUnavailable
 
 if TYPE_CHECKING:

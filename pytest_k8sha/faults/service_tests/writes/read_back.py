@@ -15,9 +15,9 @@ from pytest_k8sha.faults.service_tests.writes.calls import WRITE_TIMEOUT, StoreC
 from pytest_k8sha.faults.service_tests.writes.store import ClusterStore, StoreUnavailable
 
 if TYPE_CHECKING:
-    from pytest_k8sha.faults.probes.ledger import Ledger
-    from pytest_k8sha.faults.probes.loss import Loss
-    from pytest_k8sha.faults.probes.writes import Record
+    from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
+    from pytest_k8sha.faults.probes.data_loss.loss import Loss
+    from pytest_k8sha.faults.probes.data_loss.writes import Record
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
 

@@ -7,11 +7,11 @@ from contextlib import AbstractContextManager, closing, contextmanager, nullcont
 from functools import partial
 from typing import TYPE_CHECKING, Any, Self
 
-from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core import temporary
-from pytest_k8sha.core.blocks import must_enter
+from pytest_k8sha.core.assertions.blocks import must_enter
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.faults.probes.ledger import Ledger
+from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
 from pytest_k8sha.faults.probes.objective import FASTEST
 from pytest_k8sha.faults.service_tests.writes.continuous import ContinuousWrites, WritesSetup
 from pytest_k8sha.faults.service_tests.writes.functions import FunctionStore, require_function
@@ -27,8 +27,8 @@ __tracebackhide__ = True  # pytest shows the test's line, not this module's fram
 
 
 class MeasuredWrites:
-    """See `pytest_k8sha.clusters.write_verbs.Writes`. ``judge`` gets the timeline, and ``around_block`` is entered
-    while the writes run."""
+    """See `pytest_k8sha.clusters.methods.write_verbs.Writes`. ``judge`` gets the timeline, and ``around_block`` is
+    entered while the writes run."""
 
     def __init__(
         self,

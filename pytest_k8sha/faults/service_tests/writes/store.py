@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import K8shaError
 
 if TYPE_CHECKING:
-    from pytest_k8sha.faults.probes.writes import Record
+    from pytest_k8sha.faults.probes.data_loss.writes import Record
 
 
 class StoreUnavailable(K8shaError):

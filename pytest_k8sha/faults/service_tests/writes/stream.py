@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.wait import wait_at_most
-from pytest_k8sha.faults.probes.writer import LedgerWriter
-from pytest_k8sha.faults.probes.writes import Outcome, Record
+from pytest_k8sha.faults.probes.data_loss.writer import LedgerWriter
+from pytest_k8sha.faults.probes.data_loss.writes import Outcome, Record
 from pytest_k8sha.faults.service_tests.writes.calls import WRITE_TIMEOUT, StoreCalls
 from pytest_k8sha.faults.service_tests.writes.store import ClusterStore, StoreUnavailable
 
 if TYPE_CHECKING:
-    from pytest_k8sha.faults.probes.ledger import Ledger
+    from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
 

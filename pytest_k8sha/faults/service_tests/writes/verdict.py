@@ -8,7 +8,7 @@ from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import durations
-from pytest_k8sha.core.blocks import ObjectiveMissed
+from pytest_k8sha.core.assertions.blocks import ObjectiveMissed
 from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.probes.interval import Interval

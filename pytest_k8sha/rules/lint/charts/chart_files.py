@@ -14,7 +14,7 @@ from typing import Any
 
 from pytest_k8sha.core import limits
 from pytest_k8sha.core.yaml_io import encoding
-from pytest_k8sha.rules.lint.unrendered import (
+from pytest_k8sha.rules.lint.sources.unrendered import (
     CHART,
     dependencies_in,
     joined,

@@ -21,12 +21,12 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.lint.charts import chart_files, placeholders, schemas
 from pytest_k8sha.rules.lint.charts.chart_files import Files, UnreadableChartError
-from pytest_k8sha.rules.lint.render_result import RenderResult, Status
-from pytest_k8sha.rules.lint.skipped import NEEDS_VALUE
-from pytest_k8sha.rules.lint.unrendered import CHART, may_be_added_later
+from pytest_k8sha.rules.lint.sources.render_result import RenderResult, Status
+from pytest_k8sha.rules.lint.sources.skipped import NEEDS_VALUE
+from pytest_k8sha.rules.lint.sources.unrendered import CHART, may_be_added_later
 
 if TYPE_CHECKING:
-    from pytest_k8sha.core.processes import Completed
+    from pytest_k8sha.core.runtime.processes import Completed
 
 Values = Sequence[Mapping[str, Any] | str]
 """Mappings, or files relative to the chart, with the lowest precedence first."""

@@ -9,13 +9,13 @@ import re
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import value_at
-from pytest_k8sha.rules.lint import mistakes
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.rules.lint.containers.scripts import option_state
 from pytest_k8sha.rules.lint.containers.shell import Command
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule, Severity
-from pytest_k8sha.rules.lint.system_rules import Dump, catalogue
+from pytest_k8sha.rules.lint.for_systems import mistakes
+from pytest_k8sha.rules.lint.for_systems.system_rules import Dump, catalogue
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.rules.lint.containers.pods import REFERENCE, Container
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
-from pytest_k8sha.rules.lint.mistakes import NOT_EXPANDED
+from pytest_k8sha.rules.lint.for_systems.mistakes import NOT_EXPANDED
 from pytest_k8sha.rules.lint.validation import REFUSED
 
 if TYPE_CHECKING:

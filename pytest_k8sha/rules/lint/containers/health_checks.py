@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
 from pytest_k8sha.rules.lint.engine.finding import Rule
-from pytest_k8sha.rules.lint.mistakes import NOT_EXPANDED
-from pytest_k8sha.rules.lint.system_rules import image_of
+from pytest_k8sha.rules.lint.for_systems.mistakes import NOT_EXPANDED
+from pytest_k8sha.rules.lint.for_systems.system_rules import image_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding

@@ -6,9 +6,9 @@ import re
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.lint import mistakes
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
 from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.rules.lint.for_systems import mistakes
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding

@@ -9,12 +9,11 @@ import re
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.clusters.kube import quantity
-from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.core.kubernetes import limit_ranges, quantity
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.rules.lint.containers.settings import setting
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
-from pytest_k8sha.rules.workloads import limit_ranges
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding

@@ -9,7 +9,7 @@ from functools import cached_property
 from posixpath import normpath
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import labels_of, value_at
+from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
 from pytest_k8sha.rules.lint.containers import shell
 from pytest_k8sha.rules.lint.containers.shell import SHELLS
 from pytest_k8sha.rules.lint.engine.finding import FieldPath

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
-from pytest_k8sha.rules.workloads import ports
-from pytest_k8sha.rules.workloads.container_fields import is_placeholder
+from pytest_k8sha.rules.workloads.pod_specs import ports
+from pytest_k8sha.rules.workloads.pod_specs.container_fields import is_placeholder
 from pytest_k8sha.rules.workloads.state import is_monitoring_port
 
 if TYPE_CHECKING:

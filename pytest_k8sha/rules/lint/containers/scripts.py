@@ -10,7 +10,6 @@ from collections.abc import Collection, Iterator, Sequence
 from functools import lru_cache
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.lint import mistakes
 from pytest_k8sha.rules.lint.containers.pods import (
     PROBES,
     REFERENCE,
@@ -22,8 +21,9 @@ from pytest_k8sha.rules.lint.containers.pods import (
 from pytest_k8sha.rules.lint.containers.shell import SHELLS
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule, set_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule, Severity
+from pytest_k8sha.rules.lint.for_systems import mistakes
+from pytest_k8sha.rules.lint.for_systems.system_rules import catalogue, image_of
 from pytest_k8sha.rules.lint.relations.paths import Field, find
-from pytest_k8sha.rules.lint.system_rules import catalogue, image_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding

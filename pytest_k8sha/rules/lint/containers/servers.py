@@ -7,12 +7,12 @@ from collections.abc import Iterator
 from posixpath import basename, dirname
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import value_at
-from pytest_k8sha.rules.lint import mistakes
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.rules.lint.containers.pods import Container, File, Mount, is_within
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
-from pytest_k8sha.rules.lint.system_rules import Server, image_of, server_of
+from pytest_k8sha.rules.lint.for_systems import mistakes
+from pytest_k8sha.rules.lint.for_systems.system_rules import Server, image_of, server_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding

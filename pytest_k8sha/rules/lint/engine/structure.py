@@ -9,7 +9,7 @@ from difflib import get_close_matches
 from functools import lru_cache
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube import quantity
+from pytest_k8sha.core.kubernetes import quantity
 from pytest_k8sha.core.safety.free_text import SENSITIVE, redact_text
 from pytest_k8sha.core.safety.redact import MASK
 from pytest_k8sha.rules.lint.engine.finding import Edit, Report, Rule

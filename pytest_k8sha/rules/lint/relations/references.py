@@ -11,14 +11,14 @@ from fnmatch import fnmatchcase
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.relations.paths import Field, find
 from pytest_k8sha.rules.lint.relations.schema import Kind, Reference, kinds_in
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.lint.manifest import Manifest
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
+    from pytest_k8sha.rules.lint.sources.manifest import Manifest
 
 _CLUSTER_SCOPED = re.compile(r"Cluster[A-Z].*|.+Class")
 _COPIED = re.compile("reflect|replicat|sync")

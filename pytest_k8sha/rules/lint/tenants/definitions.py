@@ -6,19 +6,19 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine import structure
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, LintFinding, Report, Rule
 from pytest_k8sha.rules.lint.engine.shapes import Shape, from_openapi
-from pytest_k8sha.rules.lint.files import STDIN
+from pytest_k8sha.rules.lint.sources.files import STDIN
 from pytest_k8sha.rules.lint.validation import CODES
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
-    from pytest_k8sha.rules.lint.manifest import Manifest
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
+    from pytest_k8sha.rules.lint.sources.manifest import Manifest
     from pytest_k8sha.rules.workloads.objects import Object
 
 SCHEMA = Rule(

@@ -12,13 +12,13 @@ from contextlib import suppress
 from itertools import combinations
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import labels_of, value_at
-from pytest_k8sha.clusters.kube.quantity import is_quantity, parse
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
+from pytest_k8sha.core.kubernetes.quantity import is_quantity, parse
+from pytest_k8sha.core.kubernetes.quota_scopes import scopes_of
 from pytest_k8sha.rules.lint.declarations import lint_rule, set_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
-from pytest_k8sha.rules.tenancy.quota_scopes import scopes_of
-from pytest_k8sha.rules.workloads import pod_quotas
+from pytest_k8sha.rules.workloads.admission import pod_quotas
 from pytest_k8sha.rules.workloads.restarts import next_pods, resource_bounds
 from pytest_k8sha.rules.workloads.restarts.pod_security import violations
 from pytest_k8sha.rules.workloads.workload import Workload
@@ -26,7 +26,7 @@ from pytest_k8sha.rules.workloads.workload import Workload
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Pod, Scope
-    from pytest_k8sha.rules.lint.manifest import Manifest
+    from pytest_k8sha.rules.lint.sources.manifest import Manifest
     from pytest_k8sha.rules.lint.whole_set import WholeSet
     from pytest_k8sha.rules.workloads.objects import Object
 

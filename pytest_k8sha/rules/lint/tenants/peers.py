@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import labels_of
-from pytest_k8sha.clusters.kube.selectors import required_labels, selects
+from pytest_k8sha.core.kubernetes.objects import labels_of
+from pytest_k8sha.core.kubernetes.selectors import required_labels, selects
 from pytest_k8sha.rules.lint.declarations import lint_rule, set_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.relations.paths import Field, find

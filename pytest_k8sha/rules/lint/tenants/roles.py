@@ -8,15 +8,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.text import plural_of
 from pytest_k8sha.rules.lint.api_versions import GROUPS, SERVED
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.tenants.rules import WIDE_ROLE
-from pytest_k8sha.rules.tenancy import access
-from pytest_k8sha.rules.tenancy.access import Pair
-from pytest_k8sha.rules.tenancy.rbac_rules import GROUP as RBAC
+from pytest_k8sha.rules.tenancy.permissions import access
+from pytest_k8sha.rules.tenancy.permissions.access import Pair
+from pytest_k8sha.rules.tenancy.permissions.rbac_rules import GROUP as RBAC
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding

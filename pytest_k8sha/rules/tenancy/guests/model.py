@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, ClassVar, cast
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from pytest_k8sha.clusters.kube.objects import labels_of
 from pytest_k8sha.clusters.spec import PersonaOrder, TenantOrder
 from pytest_k8sha.core.errors import EnvironmentFailure, RequestError, UsageError, WaitTimeout
+from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.model import LABEL_RUN, Impact, nonce
 from pytest_k8sha.core.safety.guard import Guard
 from pytest_k8sha.core.wait import eventually

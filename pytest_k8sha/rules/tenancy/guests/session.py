@@ -6,11 +6,11 @@ from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters import undo
-from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.clusters.cleanup import undo
+from pytest_k8sha.clusters.cleanup.undo_names import GUEST_OBJECT
 from pytest_k8sha.clusters.spec import TenantOrder
-from pytest_k8sha.clusters.undo_names import GUEST_OBJECT
 from pytest_k8sha.core.errors import KindNotServed, NotEvaluated, UsageError
+from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import Impact, nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.tenancy.guests.model import Guest

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING
 from pydantic import BaseModel, ConfigDict, Field
 
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
-from pytest_k8sha.rules.tenancy import impersonation, mapping, template
+from pytest_k8sha.rules.tenancy import impersonation, template
+from pytest_k8sha.rules.tenancy.discovery import mapping
 from pytest_k8sha.rules.tenancy.models.base import promised
 from pytest_k8sha.rules.tenancy.promises import PROMISES
 from pytest_k8sha.rules.tenancy.tenant import Tenant

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
 from pydantic import BaseModel, ConfigDict, Field
 
 from pytest_k8sha.clusters.kube.normalize import built_in
-from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import (
     ApiError,
     EnvironmentFailure,
@@ -19,6 +18,7 @@ from pytest_k8sha.core.errors import (
     NotEvaluated,
     WaitTimeout,
 )
+from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import await_no_problem
 from pytest_k8sha.rules.tenancy import template

@@ -7,8 +7,6 @@ from typing import TYPE_CHECKING
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from pytest_k8sha.clusters.kube.objects import labels_of
-from pytest_k8sha.clusters.kube.quantity import parse
 from pytest_k8sha.clusters.spec import Expectations, TenantOrder
 from pytest_k8sha.core.errors import (
     ApiError,
@@ -18,6 +16,8 @@ from pytest_k8sha.core.errors import (
     NotEvaluated,
     WaitTimeout,
 )
+from pytest_k8sha.core.kubernetes.objects import labels_of
+from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.core.model import LABEL_RUN, nonce
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.core.settings import bundled

@@ -15,7 +15,10 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView
     from pytest_k8sha.rules.tenancy.network.enforcers import Enforcer
     from pytest_k8sha.rules.workloads.model import Inventory
-    from pytest_k8sha.rules.workloads.network_components import FlowRelay, NetworkComponent
+    from pytest_k8sha.rules.workloads.networking.network_components import (
+        FlowRelay,
+        NetworkComponent,
+    )
 
     Object = Mapping[str, Any]
 

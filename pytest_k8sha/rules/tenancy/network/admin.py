@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from pydantic import Field, ValidationError, model_validator
 
-from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import FileProblem, FileProblems
+from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.rules.tenancy.network import cluster_policy
 from pytest_k8sha.rules.tenancy.network.policy import (
     DIRECTIONS,

@@ -6,9 +6,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import labels_of, name_of
-from pytest_k8sha.clusters.kube.selectors import covers
 from pytest_k8sha.core.errors import RequestError
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
+from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.rules.tenancy.network.conditions import (
     Condition,
     End,

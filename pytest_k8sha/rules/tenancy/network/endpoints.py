@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from pytest_k8sha.clusters.kube.objects import labels_of, name_of
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.model import ObjectRef
 
 Labels = Mapping[str, str]

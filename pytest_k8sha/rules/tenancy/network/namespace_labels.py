@@ -7,10 +7,10 @@ from itertools import product
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import K8shaError
-from pytest_k8sha.rules.tenancy.access import Pair, Rule
-from pytest_k8sha.rules.tenancy.namespace_owners import is_managed_label
+from pytest_k8sha.rules.tenancy.discovery.namespace_owners import is_managed_label
 from pytest_k8sha.rules.tenancy.network.policy import NAME_LABEL, Policy, Selector
-from pytest_k8sha.rules.tenancy.rbac_rules import RbacRules
+from pytest_k8sha.rules.tenancy.permissions.access import Pair, Rule
+from pytest_k8sha.rules.tenancy.permissions.rbac_rules import RbacRules
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

@@ -20,8 +20,8 @@ from pydantic import (
 from pydantic.alias_generators import to_camel
 
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.clusters.kube.objects import group_of
 from pytest_k8sha.core.errors import FileProblem, FileProblems
+from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.core.model import ObjectRef
 
 GROUP = "networking.k8s.io"

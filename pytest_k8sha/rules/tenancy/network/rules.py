@@ -10,22 +10,22 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic import ValidationError
 
-from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import FileProblems, RequestError
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.tenancy.network import cluster_policy, unevaluated
 from pytest_k8sha.rules.tenancy.network import policy as written
 from pytest_k8sha.rules.tenancy.network.admin import KINDS, AdminPolicy, Subject
-from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
+from pytest_k8sha.rules.tenancy.network.endpoints import Address, Namespace, Place, Pod
+from pytest_k8sha.rules.tenancy.network.evaluate import Evaluator, is_subject_to_policies
+from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction, Policy, Selector
+from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
     Cell,
     Expected,
     Promise,
     promise_for,
 )
-from pytest_k8sha.rules.tenancy.network.endpoints import Address, Namespace, Place, Pod
-from pytest_k8sha.rules.tenancy.network.evaluate import Evaluator, is_subject_to_policies
-from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction, Policy, Selector
 from pytest_k8sha.rules.tenancy.network.unevaluated import Unevaluated
 
 if TYPE_CHECKING:

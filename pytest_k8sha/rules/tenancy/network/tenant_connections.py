@@ -13,9 +13,9 @@ from ipaddress import ip_network
 from itertools import product
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import controller, is_terminated, labels_of, name_of
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.objects import controller, is_terminated, labels_of, name_of
 from pytest_k8sha.rules.tenancy.network import namespace_labels, unevaluated
 from pytest_k8sha.rules.tenancy.network.addon_policies import AddonPolicies
 from pytest_k8sha.rules.tenancy.network.addon_reachability import AddonReachability

@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import ApiError, RequestError
+from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.rules.tenancy.messages import listed
 from pytest_k8sha.rules.tenancy.network.addons import NETWORK_ADDONS, PolicyEffect, specs
 from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction, Selector

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.rules.tenancy.network import unevaluated
-from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Outcome, ProbeResult
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP
+from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import Outcome, ProbeResult
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.evaluate import Decision

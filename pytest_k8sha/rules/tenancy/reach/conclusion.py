@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.answers import ReachResult
+from pytest_k8sha.core.assertions.answers import ReachResult
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Outcome
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP
+from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import Outcome
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.reach.attempts import ConnectionAttempt

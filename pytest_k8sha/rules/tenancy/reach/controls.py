@@ -6,15 +6,15 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters import helper_pods
-from pytest_k8sha.clusters.kube.objects import is_serving, name_of
-from pytest_k8sha.core.addresses import join_host_port
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.kubernetes.objects import is_serving, name_of
+from pytest_k8sha.core.network.addresses import join_host_port
 from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.rules.tenancy.network.cluster_view import containers, declared_ports
-from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Outcome
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Address, Namespace, Pod
+from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import Outcome
 from pytest_k8sha.rules.tenancy.reach import sources
-from pytest_k8sha.rules.workloads import ports as pod_ports
+from pytest_k8sha.rules.workloads.pod_specs import ports as pod_ports
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

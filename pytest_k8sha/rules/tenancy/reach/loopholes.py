@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP
 from pytest_k8sha.rules.tenancy.network.reachability import Reachability
+from pytest_k8sha.rules.tenancy.permissions.writers import permitted
 from pytest_k8sha.rules.tenancy.reach.attempts import plan
-from pytest_k8sha.rules.tenancy.writers import permitted
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.endpoints import Pod

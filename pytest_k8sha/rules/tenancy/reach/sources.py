@@ -7,13 +7,13 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters import helper_pods
-from pytest_k8sha.clusters.kube.objects import is_terminated, labels_of, name_of, value_at
-from pytest_k8sha.clusters.kube.selectors import covers
 from pytest_k8sha.core.errors import Inconclusive, UsageError
+from pytest_k8sha.core.kubernetes.objects import is_terminated, labels_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.rules.tenancy.network import client_pods, probe_pods
 from pytest_k8sha.rules.tenancy.network.cluster_view import account_of
 from pytest_k8sha.rules.tenancy.network.endpoints import Labels, Namespace, Pod
+from pytest_k8sha.rules.tenancy.network.probing import client_pods, probe_pods
 from pytest_k8sha.rules.tenancy.network.reachability import Reachability
 from pytest_k8sha.rules.tenancy.network.tenant_connections import controller_name
 
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.rules.tenancy.network.connectivity_matrix import ProbeResult
+    from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import ProbeResult
     from pytest_k8sha.rules.tenancy.network.rules import Rules
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 

@@ -6,12 +6,12 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import name_of
-from pytest_k8sha.core.addresses import join_host_port
 from pytest_k8sha.core.errors import Inconclusive, UsageError
+from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.network.addresses import join_host_port
 from pytest_k8sha.rules.tenancy.network.cluster_view import containers, declared_ports
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Namespace, Pod, Service
-from pytest_k8sha.rules.workloads import ports as pod_ports
+from pytest_k8sha.rules.workloads.pod_specs import ports as pod_ports
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object

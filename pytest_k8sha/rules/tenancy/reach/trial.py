@@ -7,28 +7,28 @@ from contextlib import ExitStack
 from itertools import product
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import is_serving, name_of
 from pytest_k8sha.clusters.verbs.pods import pods_of
 from pytest_k8sha.clusters.verbs.references import ObjectName
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, UsageError
+from pytest_k8sha.core.kubernetes.objects import is_serving, name_of
 from pytest_k8sha.core.wait import wait_at_most
-from pytest_k8sha.rules.tenancy.network import probe_pods
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Namespace
 from pytest_k8sha.rules.tenancy.network.port_ranges import LAST
+from pytest_k8sha.rules.tenancy.network.probing import probe_pods
 from pytest_k8sha.rules.tenancy.network.reachability import Reachability
 from pytest_k8sha.rules.tenancy.network.rules import Rules
+from pytest_k8sha.rules.tenancy.permissions.request_names import require_namespace
 from pytest_k8sha.rules.tenancy.reach import attempts, controls, loopholes, sources, targets
 from pytest_k8sha.rules.tenancy.reach.conclusion import conclude
-from pytest_k8sha.rules.tenancy.request_names import require_namespace
 from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.clusters.reach_spec import ReachSpec
+    from pytest_k8sha.clusters.methods.reach_spec import ReachSpec
     from pytest_k8sha.clusters.verbs.verbs import Reference
-    from pytest_k8sha.core.answers import ReachResult
+    from pytest_k8sha.core.assertions.answers import ReachResult
 
 PATIENCE = 10.0
 """Seconds for the network to apply its policies, and for a controller to create an object."""

@@ -7,7 +7,10 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.fix import Change, Fix
-from pytest_k8sha.rules.workloads.budget_arithmetic import desired_healthy, selected_replicas
+from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import (
+    desired_healthy,
+    selected_replicas,
+)
 from pytest_k8sha.rules.workloads.fixes import rollouts
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable, per_workload, replacing
 from pytest_k8sha.rules.workloads.objects import owner_of, subject, value_at

@@ -5,13 +5,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
-from pytest_k8sha.clusters.kube.quantity import scaled
 from pytest_k8sha.core.fix import Change, Fix
-from pytest_k8sha.rules.workloads import pod_resources, shared_claims, singletons, surge
-from pytest_k8sha.rules.workloads.budget_arithmetic import counts
-from pytest_k8sha.rules.workloads.container_fields import field_path
+from pytest_k8sha.core.kubernetes import pod_resources
+from pytest_k8sha.core.kubernetes.quantity import scaled
+from pytest_k8sha.rules.workloads.disruptions import surge
+from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import counts
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, per_workload
 from pytest_k8sha.rules.workloads.objects import is_ready, value_at
+from pytest_k8sha.rules.workloads.pod_specs.container_fields import field_path
+from pytest_k8sha.rules.workloads.scaling import shared_claims, singletons
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import terms_of
 from pytest_k8sha.rules.workloads.scheduler.volumes import access_modes, claim_names, find_claim
 from pytest_k8sha.rules.workloads.state import DATA_PORTS, may_keep_data

@@ -6,8 +6,9 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, condition, is_ready, value_at
-from pytest_k8sha.rules.workloads import node_lifecycle, remedies
+from pytest_k8sha.core.kubernetes.objects import annotations_of, condition, is_ready, value_at
+from pytest_k8sha.rules.workloads import remedies
+from pytest_k8sha.rules.workloads.cluster_nodes import node_lifecycle
 from pytest_k8sha.rules.workloads.health import conditions, node_conditions, polarity
 from pytest_k8sha.rules.workloads.health.state import (
     IN_PROGRESS,

@@ -6,8 +6,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import controller, group_of, is_ready, value_at
-from pytest_k8sha.clusters.kube.summaries import ERRORS, PARTS, PHASES
+from pytest_k8sha.clusters.kube.listing.summaries import ERRORS, PARTS, PHASES
+from pytest_k8sha.core.kubernetes.objects import controller, group_of, is_ready, value_at
 from pytest_k8sha.rules.workloads.health import fields, polarity
 from pytest_k8sha.rules.workloads.health.state import (
     IN_PROGRESS,

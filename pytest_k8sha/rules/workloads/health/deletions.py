@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import condition, is_ready, name_of, owner_of, value_at
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.objects import condition, is_ready, name_of, owner_of, value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.workloads.health import api_extensions, conditions

@@ -10,14 +10,14 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.clusters.kube.objects import (
+from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.objects import (
     condition,
     group_of,
     is_terminated,
     owner_of,
     value_at,
 )
-from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.workloads.health import polarity
 from pytest_k8sha.rules.workloads.health.state import (
     IN_PROGRESS,

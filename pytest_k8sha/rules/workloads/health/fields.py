@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from enum import Enum, auto
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import group_of, value_at
-from pytest_k8sha.clusters.kube.status_fields import FieldType, StatusField
-from pytest_k8sha.clusters.kube.summaries import FIELDS, PHASES
+from pytest_k8sha.clusters.kube.listing.status_fields import FieldType, StatusField
+from pytest_k8sha.clusters.kube.listing.summaries import FIELDS, PHASES
+from pytest_k8sha.core.kubernetes.objects import group_of, value_at
 from pytest_k8sha.rules.workloads.health import polarity
 from pytest_k8sha.rules.workloads.health.state import is_run
 from pytest_k8sha.rules.workloads.health.symptom import identifier, quote

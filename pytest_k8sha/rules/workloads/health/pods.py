@@ -5,7 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import (
+from pytest_k8sha.clusters.verbs import failures
+from pytest_k8sha.core.commands import command
+from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.objects import (
     condition,
     group_of,
     is_being_deleted,
@@ -14,9 +17,6 @@ from pytest_k8sha.clusters.kube.objects import (
     owner_of,
     value_at,
 )
-from pytest_k8sha.clusters.verbs import failures
-from pytest_k8sha.core.commands import command
-from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.workloads.health import conditions
 from pytest_k8sha.rules.workloads.health.scheduling import Scheduling
 from pytest_k8sha.rules.workloads.health.state import (

@@ -7,9 +7,9 @@ from collections.abc import Hashable, Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import condition, name_of, value_at
-from pytest_k8sha.clusters.kube.summaries import END_TIMES, START_TIMES
+from pytest_k8sha.clusters.kube.listing.summaries import END_TIMES, START_TIMES
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.objects import condition, name_of, value_at
 from pytest_k8sha.rules.workloads.health import conditions, fields
 from pytest_k8sha.rules.workloads.health.state import (
     DAY,

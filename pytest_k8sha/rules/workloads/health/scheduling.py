@@ -7,9 +7,9 @@ from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.clusters.kube import selectors
-from pytest_k8sha.clusters.kube.label_index import SelectorIndex
-from pytest_k8sha.clusters.kube.objects import (
+from pytest_k8sha.core.kubernetes import selectors
+from pytest_k8sha.core.kubernetes.label_index import SelectorIndex
+from pytest_k8sha.core.kubernetes.objects import (
     condition,
     is_being_deleted,
     is_ready,
@@ -18,6 +18,7 @@ from pytest_k8sha.clusters.kube.objects import (
     owner_of,
 )
 from pytest_k8sha.core.text import listed
+from pytest_k8sha.rules.workloads.cluster_nodes.node_lifecycle import is_temporary
 from pytest_k8sha.rules.workloads.health import capacity
 from pytest_k8sha.rules.workloads.health.state import (
     IN_PROGRESS,
@@ -30,7 +31,6 @@ from pytest_k8sha.rules.workloads.health.state import (
 )
 from pytest_k8sha.rules.workloads.health.symptom import MESSAGE_LENGTH, Symptom, quote
 from pytest_k8sha.rules.workloads.inventory import YOUNG
-from pytest_k8sha.rules.workloads.node_lifecycle import is_temporary
 from pytest_k8sha.rules.workloads.scheduler import node_affinity
 from pytest_k8sha.rules.workloads.scheduler.node_filters import NodeFilters, NodeNames
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import required_affinity

@@ -9,7 +9,10 @@ from functools import cached_property
 from itertools import product
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import (
+from pytest_k8sha.clusters.kube.listing.summaries import END_TIMES, SCHEDULE_LABELS
+from pytest_k8sha.clusters.kube.simulated_nodes import is_simulated
+from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.objects import (
     annotations_of,
     group_of,
     is_being_deleted,
@@ -19,10 +22,7 @@ from pytest_k8sha.clusters.kube.objects import (
     owner_of,
     value_at,
 )
-from pytest_k8sha.clusters.kube.simulated_nodes import is_simulated
-from pytest_k8sha.clusters.kube.summaries import END_TIMES, SCHEDULE_LABELS
-from pytest_k8sha.clusters.kube.timestamps import seconds_of
-from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.model import LABEL_RUN, ObjectRef
 from pytest_k8sha.rules.workloads.inventory import YOUNG
 from pytest_k8sha.rules.workloads.namespaces import has_own_name
@@ -58,7 +58,7 @@ _PAUSE = re.compile(
 
 @dataclass
 class ClusterState:
-    """The objects that could be listed. Custom resources are `clusters.kube.summaries`."""
+    """The objects that could be listed. Custom resources are `clusters.kube.listing.summaries`."""
 
     now: float
     objects: dict[GroupKind, list[Object]] = field(default_factory=dict)

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import value_at
-from pytest_k8sha.clusters.kube.summaries import FIELDS, PARTS
+from pytest_k8sha.clusters.kube.listing.summaries import FIELDS, PARTS
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.rules.workloads.health import conditions, fields, node_conditions, polarity
 from pytest_k8sha.rules.workloads.health.fields import Meaning
 

@@ -8,16 +8,15 @@ from datetime import datetime
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.clusters.kube import quantity
-from pytest_k8sha.clusters.kube.objects import is_ready, name_of
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes import pod_resources, quantity, taints
+from pytest_k8sha.core.kubernetes.objects import is_ready, name_of
 from pytest_k8sha.core.text import listed
-from pytest_k8sha.rules.workloads import pod_resources
-from pytest_k8sha.rules.workloads.node_lifecycle import GRACE
+from pytest_k8sha.rules.workloads.cluster_nodes.node_lifecycle import GRACE
 from pytest_k8sha.rules.workloads.node_pools import generations
 from pytest_k8sha.rules.workloads.objects import labels_of, value_at
-from pytest_k8sha.rules.workloads.scheduler import node_affinity, taints
+from pytest_k8sha.rules.workloads.scheduler import node_affinity
 from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names
 
 if TYPE_CHECKING:

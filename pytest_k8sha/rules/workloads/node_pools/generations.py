@@ -7,11 +7,11 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
-from pytest_k8sha.clusters.kube.objects import is_ready, name_of
+from pytest_k8sha.core.kubernetes import taints
+from pytest_k8sha.core.kubernetes.objects import is_ready, name_of
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.workloads.node_lifecycle import is_temporary, removal_taints
+from pytest_k8sha.rules.workloads.cluster_nodes.node_lifecycle import is_temporary, removal_taints
 from pytest_k8sha.rules.workloads.objects import Object, labels_of, value_at
-from pytest_k8sha.rules.workloads.scheduler import taints
 
 UNIFORM_POOL_LABELS = (
     "eks.amazonaws.com/nodegroup",

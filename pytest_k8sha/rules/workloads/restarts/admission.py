@@ -16,13 +16,13 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock, commands
 from pytest_k8sha.core.errors import ApiError, Inconclusive
-from pytest_k8sha.rules.workloads import admission_requests, match_conditions, pod_quotas
+from pytest_k8sha.rules.workloads.admission import admission_requests, match_conditions, pod_quotas
 from pytest_k8sha.rules.workloads.objects import Object, age, labels_of, newest, value_at
 from pytest_k8sha.rules.workloads.restarts import pod_security, resource_bounds
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.rules.workloads.admission_requests import Request
+    from pytest_k8sha.rules.workloads.admission.admission_requests import Request
     from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
     from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod
 

@@ -9,9 +9,9 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.clusters.kube import selectors
-from pytest_k8sha.clusters.kube.objects import is_being_deleted, name_of
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes import selectors
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.workloads import remedies, unmanaged_pods

@@ -13,10 +13,11 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.clusters.kube.selectors import covers
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.pod_resources import containers
+from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.workloads import admission_requests
+from pytest_k8sha.rules.workloads.admission import admission_requests
 from pytest_k8sha.rules.workloads.objects import (
     Object,
     controller,
@@ -24,12 +25,11 @@ from pytest_k8sha.rules.workloads.objects import (
     labels_of,
     value_at,
 )
-from pytest_k8sha.rules.workloads.pod_resources import containers
 from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names
 
 if TYPE_CHECKING:
+    from pytest_k8sha.rules.workloads.admission.webhooks import Hook
     from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
-    from pytest_k8sha.rules.workloads.webhooks import Hook
 
 DNS = "cluster DNS"
 # Matches /var/lib/kubelet/plugins/ebs.csi.aws.com/, where a CSI driver puts its socket.

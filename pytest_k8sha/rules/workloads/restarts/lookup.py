@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.errors import Inconclusive, RequestError
+from pytest_k8sha.core.kubernetes.objects import value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.objects import Object

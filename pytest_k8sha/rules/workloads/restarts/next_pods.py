@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.rules.workloads import limit_ranges, remedies
+from pytest_k8sha.core.kubernetes import limit_ranges
+from pytest_k8sha.rules.workloads import remedies
 from pytest_k8sha.rules.workloads.objects import (
     annotations_of,
     is_terminated,

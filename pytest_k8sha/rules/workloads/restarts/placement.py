@@ -11,13 +11,13 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.clusters.kube.objects import is_ready
 from pytest_k8sha.core.finding import Finding, Location
-from pytest_k8sha.rules.workloads import pod_resources
-from pytest_k8sha.rules.workloads.new_nodes import NewNodes
+from pytest_k8sha.core.kubernetes import pod_resources, taints
+from pytest_k8sha.core.kubernetes.objects import is_ready
+from pytest_k8sha.rules.workloads.cluster_nodes.new_nodes import NewNodes
 from pytest_k8sha.rules.workloads.restarts import kubelet
 from pytest_k8sha.rules.workloads.restarts.anti_affinity import AntiAffinity
-from pytest_k8sha.rules.workloads.scheduler import node_affinity, taints
+from pytest_k8sha.rules.workloads.scheduler import node_affinity
 from pytest_k8sha.rules.workloads.scheduler.resources import NodeResources, Room
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import required_affinity, required_terms
 from pytest_k8sha.rules.workloads.scheduler.topology import REHEARSE, Topology

@@ -9,11 +9,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 from urllib.parse import urlencode, urlsplit
 
-from pytest_k8sha.clusters.kube.proxies import proxy_of
-from pytest_k8sha.core import clock, commands, http_request
+from pytest_k8sha.clusters.kube.transport.proxies import proxy_of
+from pytest_k8sha.core import clock, commands
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.kubernetes.pod_resources import containers
+from pytest_k8sha.core.network import http_request
 from pytest_k8sha.core.wait import parallel_map
-from pytest_k8sha.rules.workloads.pod_resources import containers
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from pytest_k8sha.clusters.kube.selectors import selects, text
+from pytest_k8sha.core.kubernetes.selectors import selects, text
 from pytest_k8sha.rules.workloads.custom_kinds import revision_labels
 from pytest_k8sha.rules.workloads.model import HOST, Object, Workload
 from pytest_k8sha.rules.workloads.objects import value_at

@@ -8,8 +8,8 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.dependencies.routes import GATEWAY_API
-from pytest_k8sha.clusters.kube.objects import annotations_of
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import annotations_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.catalogue import Cause, check

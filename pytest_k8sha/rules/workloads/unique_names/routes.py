@@ -7,9 +7,9 @@ import re
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.objects import annotations_of, name_of, value_at
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.workloads import ingresses
+from pytest_k8sha.rules.workloads.networking import ingresses
 from pytest_k8sha.rules.workloads.unique_names.conflict import Conflict, in_order
 
 if TYPE_CHECKING:

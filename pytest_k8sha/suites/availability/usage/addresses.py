@@ -7,10 +7,10 @@ from contextlib import suppress
 from ipaddress import IPv4Network, collapse_addresses
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.clusters.usage.support import USAGE_SUPPORT, NodeAddresses
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.rules.address_ranges import ADDRESS_RANGES
 from pytest_k8sha.rules.usage.figures import Figure, Gap, Observation
 from pytest_k8sha.suites.availability.usage.scope import Scope, resource

@@ -7,20 +7,23 @@ from dataclasses import dataclass
 from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube import quantity
-from pytest_k8sha.clusters.kube.objects import (
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes import quantity
+from pytest_k8sha.core.kubernetes.objects import (
     is_being_deleted,
     is_terminated,
     labels_of,
     name_of,
     owner_of,
 )
-from pytest_k8sha.core.errors import ApiError
-from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import (
+    NodeAutoscaler,
+    NodeAutoscalers,
+)
 from pytest_k8sha.rules.workloads.model import Inventory
 from pytest_k8sha.rules.workloads.namespaces import has_own_name, is_managed
-from pytest_k8sha.rules.workloads.node_autoscalers import NodeAutoscaler, NodeAutoscalers
 from pytest_k8sha.rules.workloads.node_pools.generations import POOL_LABELS
 from pytest_k8sha.rules.workloads.unmanaged_pods import runs_to_completion
 

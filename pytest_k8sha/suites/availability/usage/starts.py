@@ -10,11 +10,11 @@ import math
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import condition, long_running_statuses, value_at
-from pytest_k8sha.clusters.kube.timestamps import seconds_of
+from pytest_k8sha.core.kubernetes.objects import condition, long_running_statuses, value_at
+from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.rules.usage.figures import Figure
-from pytest_k8sha.rules.workloads.injectors import proxy_names
-from pytest_k8sha.rules.workloads.node_roles import is_static
+from pytest_k8sha.rules.workloads.admission.injectors import proxy_names
+from pytest_k8sha.rules.workloads.cluster_nodes.node_roles import is_static
 from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:

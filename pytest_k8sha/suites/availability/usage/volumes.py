@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.clusters.usage import model
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.usage.figures import Figure, Gap, Observation, size
 from pytest_k8sha.suites.availability.usage.nodes import why_no_series

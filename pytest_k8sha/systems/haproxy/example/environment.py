@@ -18,10 +18,10 @@ from typing import TYPE_CHECKING, Any, Self
 import yaml
 
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.clusters.kube.patches import merge
 from pytest_k8sha.clusters.providers.local import ports
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import StartFailed
+from pytest_k8sha.core.kubernetes.patches import merge
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.disaster_recovery.failover import plan as plans
 from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server

@@ -25,8 +25,9 @@ from typing import Any
 
 from pytest_k8sha.clusters.kube import kubeconfig
 from pytest_k8sha.clusters.kube.client import Client
-from pytest_k8sha.core import clock, http_request
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Run
+from pytest_k8sha.core.network import http_request
 from pytest_k8sha.core.safety.guard import Guard
 from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
 from pytest_k8sha.extension import ApiError, Impact, K8shaError

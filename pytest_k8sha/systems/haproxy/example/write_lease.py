@@ -8,7 +8,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core import clock, http_request
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.network import http_request
 
 if TYPE_CHECKING:
     from pytest_k8sha.systems.haproxy.example.settings import Settings

@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 
 from pytest_k8sha.clusters.verbs import programs
 from pytest_k8sha.clusters.verbs.programs import PAGES
-from pytest_k8sha.core import commands, files, processes, yaml_io
+from pytest_k8sha.core import commands, files, yaml_io
 from pytest_k8sha.core.errors import (
     FileProblem,
     FileProblems,
@@ -20,6 +20,7 @@ from pytest_k8sha.core.errors import (
     ProgramUnavailable,
     UsageError,
 )
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.redact import Redactor
 from pytest_k8sha.core.yaml_io import documents
 from pytest_k8sha.systems.helm.releases import folders

@@ -8,7 +8,7 @@ from difflib import get_close_matches
 from pathlib import Path
 
 from pytest_k8sha.clusters.verbs.apply_arguments import MISSPELLING, not_mentioned
-from pytest_k8sha.core import caller
+from pytest_k8sha.core.assertions import caller
 from pytest_k8sha.core.errors import UsageError
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks

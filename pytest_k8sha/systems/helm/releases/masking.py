@@ -11,7 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.safety.free_text import HARMLESS
 from pytest_k8sha.core.safety.redact import MASK, MIN_SECRET
 from pytest_k8sha.core.safety.secret_masks import LONGEST, Masks

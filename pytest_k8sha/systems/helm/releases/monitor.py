@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import is_being_deleted, value_at
 from pytest_k8sha.clusters.verbs.conditions import readiness
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
 from pytest_k8sha.core.wait import report_wait
 from pytest_k8sha.systems.helm.releases import simulation
 from pytest_k8sha.systems.helm.releases.objects import WORKLOADS, ReleaseObjects

@@ -6,16 +6,16 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import (
+from pytest_k8sha.clusters.kube.resources import Object, Resource
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.objects import (
     annotations_of,
     labels_of,
     name_of,
     owner_of,
     value_at,
 )
-from pytest_k8sha.clusters.kube.resources import Object, Resource
-from pytest_k8sha.clusters.kube.selectors import selects
-from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.core.wait import await_no_problem
 from pytest_k8sha.systems.helm.releases import simulation

@@ -14,7 +14,7 @@ from pytest_k8sha.systems.helm.releases.configuration import Configuration
 from pytest_k8sha.systems.helm.releases.keywords import check_keywords
 
 if TYPE_CHECKING:
-    from pytest_k8sha.plugin.release_context import ReleaseContext
+    from pytest_k8sha.plugin.fixture_support.release_context import ReleaseContext
     from pytest_k8sha.systems.helm.releases.pod_failures import PodFailure
     from pytest_k8sha.systems.helm.releases.runner import Operation, ReleaseRunner
 

@@ -10,10 +10,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.api_proxy import ApiProxy
-from pytest_k8sha.core import clock, commands, processes
+from pytest_k8sha.core import clock, commands
 from pytest_k8sha.core.errors import ProgramFailed
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.rules.workloads.pod_references import Reference, references
+from pytest_k8sha.core.runtime import processes
+from pytest_k8sha.rules.workloads.pod_specs.pod_references import Reference, references
 from pytest_k8sha.systems.helm.releases import simulation
 from pytest_k8sha.systems.helm.releases.downloads import (
     helm_version as helm_version,

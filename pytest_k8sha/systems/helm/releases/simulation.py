@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

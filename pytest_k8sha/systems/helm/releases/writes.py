@@ -11,8 +11,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import labels_of
 from pytest_k8sha.core.errors import ApiError, ImpactRefused, TransportError
+from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.model import LABEL_RUN
 from pytest_k8sha.core.safety.guard import READING, Target, is_dry
 from pytest_k8sha.systems.helm.releases import simulation

@@ -6,9 +6,9 @@ import os
 from collections.abc import Sequence
 from pathlib import Path
 
-from pytest_k8sha.cli.git_history import MAIN_BRANCHES, Repository
 from pytest_k8sha.cli.options import OUT
-from pytest_k8sha.cli.repository import SKIPPED, is_searched
+from pytest_k8sha.cli.project.git_history import MAIN_BRANCHES, Repository
+from pytest_k8sha.cli.project.repository import SKIPPED, is_searched
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.systems.helm.releases import (
     chart_file,

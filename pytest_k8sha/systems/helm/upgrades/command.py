@@ -12,11 +12,11 @@ from typing import Any
 import click
 
 from pytest_k8sha.cli import console, options
-from pytest_k8sha.cli.check_selection import select
-from pytest_k8sha.cli.run_request import RunRequest
+from pytest_k8sha.cli.checks.check_selection import select
+from pytest_k8sha.cli.checks.run_request import RunRequest
 from pytest_k8sha.core import commands, temporary
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.core.pytest_command import k8sha_options
+from pytest_k8sha.core.runtime.pytest_command import k8sha_options
 from pytest_k8sha.systems.helm.releases import downloads, folders
 from pytest_k8sha.systems.helm.upgrades import case, chart_selection, planning
 from pytest_k8sha.systems.helm.upgrades.input_errors import InputErrors

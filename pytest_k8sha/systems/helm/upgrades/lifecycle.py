@@ -10,9 +10,9 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.clusters.kube.objects import annotations_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError, KindNotServed
+from pytest_k8sha.core.kubernetes.objects import annotations_of
 from pytest_k8sha.systems.helm.releases import simulation
 from pytest_k8sha.systems.helm.releases.masking import ValueMask
 from pytest_k8sha.systems.helm.releases.node_pools import NodePools
@@ -32,7 +32,7 @@ from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.plugin.release_context import ReleaseContext
+    from pytest_k8sha.plugin.fixture_support.release_context import ReleaseContext
     from pytest_k8sha.systems.helm.releases.configuration import Configuration
     from pytest_k8sha.systems.helm.upgrades.case import UpgradeCase
     from pytest_k8sha.systems.helm.upgrades.rendering import Rendering

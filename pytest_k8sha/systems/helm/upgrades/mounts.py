@@ -8,10 +8,10 @@ from pathlib import PurePosixPath
 from posixpath import join, normpath, relpath
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.rules.lint.containers.pods import Container, Mount, Pod, Scope
-from pytest_k8sha.rules.lint.system_rules import server_of
-from pytest_k8sha.rules.workloads.pod_references import references
+from pytest_k8sha.rules.lint.for_systems.system_rules import server_of
+from pytest_k8sha.rules.workloads.pod_specs.pod_references import references
 from pytest_k8sha.rules.workloads.state import data_volumes
 from pytest_k8sha.rules.workloads.workload import Workload
 from pytest_k8sha.systems.helm.releases.objects import CLAIM, State, pod_template

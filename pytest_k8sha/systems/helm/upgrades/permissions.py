@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.systems.helm.releases.objects import hook_events
 
 if TYPE_CHECKING:

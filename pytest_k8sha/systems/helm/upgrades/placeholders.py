@@ -8,8 +8,8 @@ from difflib import get_close_matches
 from itertools import product
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import group_of, value_at
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
+from pytest_k8sha.core.kubernetes.objects import group_of, value_at
 from pytest_k8sha.core.text import plural_of
 from pytest_k8sha.rules.lint import api_versions
 from pytest_k8sha.systems.helm.releases.objects import DEFINITION

@@ -5,11 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import is_serving, labels_of
-from pytest_k8sha.clusters.kube.selectors import covers
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
-from pytest_k8sha.rules.workloads import pod_resources
-from pytest_k8sha.rules.workloads.pod_references import CLUSTER_SCOPED, Reference, references
+from pytest_k8sha.core.kubernetes import pod_resources
+from pytest_k8sha.core.kubernetes.objects import is_serving, labels_of
+from pytest_k8sha.core.kubernetes.selectors import covers
+from pytest_k8sha.rules.workloads.pod_specs.pod_references import (
+    CLUSTER_SCOPED,
+    Reference,
+    references,
+)
 from pytest_k8sha.systems.helm.releases.objects import State, pod_template
 from pytest_k8sha.systems.helm.upgrades import permissions
 from pytest_k8sha.systems.helm.upgrades.steps import Step, StepName

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.cli.git_history import Repository
+from pytest_k8sha.cli.project.git_history import Repository
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.systems.helm.releases import (
     chart_file,

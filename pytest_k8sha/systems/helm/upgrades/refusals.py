@@ -6,8 +6,8 @@ import textwrap
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, value_at
 from pytest_k8sha.core import commands
+from pytest_k8sha.core.kubernetes.objects import annotations_of, value_at
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.systems.helm.releases.objects import CLAIM, hook_events
 from pytest_k8sha.systems.helm.upgrades import autoscalers, pods, stale_crds

@@ -8,9 +8,10 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.core import commands, processes
+from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.core.lazy import cached_property
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, value_at
+from pytest_k8sha.core.kubernetes.objects import annotations_of, value_at
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.systems.helm.releases.objects import State, pod_template, pods_of
 from pytest_k8sha.systems.helm.upgrades import differences

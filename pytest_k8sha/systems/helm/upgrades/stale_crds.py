@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.systems.helm.releases.objects import DEFINITION
 from pytest_k8sha.systems.helm.upgrades import permissions

@@ -15,9 +15,9 @@ from typing import Any, ClassVar
 
 import yaml
 
-from pytest_k8sha.clusters.kube.objects import condition, name_of, value_at
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.kubernetes.objects import condition, name_of, value_at
 from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from tests.integration.helpers.federation_rig import (
     Fleet,

@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 
 import yaml
 
-from pytest_k8sha.core import descriptors
+from pytest_k8sha.core.runtime import descriptors
 from tests.beside import served
 
 

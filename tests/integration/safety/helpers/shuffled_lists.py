@@ -11,7 +11,7 @@ from pathlib import Path
 
 
 def pytest_configure():
-    from pytest_k8sha.clusters.kube import responses
+    from pytest_k8sha.clusters.kube.transport import responses
 
     decoded, rng = responses.decoded, random.Random(os.environ["PYTHONHASHSEED"])  # noqa: S311 - test data
 

@@ -18,11 +18,11 @@ import yaml
 
 from pytest_k8sha.clusters.kube.client import Client
 from pytest_k8sha.clusters.kube.etcd import Etcd
-from pytest_k8sha.clusters.kube.objects import is_ready, is_terminated
 from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.clusters.providers.local.nodes import connect
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.clusters.providers.twin.store import Store
+from pytest_k8sha.core.kubernetes.objects import is_ready, is_terminated
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import eventually

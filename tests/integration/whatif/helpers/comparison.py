@@ -9,11 +9,11 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from pytest_k8sha.clusters.kube.client import Client
-from pytest_k8sha.clusters.kube.list_cache import Snapshot
-from pytest_k8sha.clusters.kube.objects import labels_of, name_of
+from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
 from pytest_k8sha.clusters.providers.local.nodes import connect
 from pytest_k8sha.clusters.providers.twin import provider, reader
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names

@@ -6,7 +6,7 @@ import random
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
-from pytest_k8sha.clusters.kube.objects import labels_of, name_of
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from tests.integration.whatif.helpers import source_objects as build
 from tests.integration.whatif.helpers.source_objects import HOST, REQUIRED, ZONE, Object
 

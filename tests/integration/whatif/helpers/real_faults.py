@@ -8,7 +8,9 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from pytest_k8sha.clusters.kube.client import Client
-from pytest_k8sha.clusters.kube.objects import (
+from pytest_k8sha.clusters.providers.base import Faults
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.objects import (
     annotations_of,
     condition,
     is_being_deleted,
@@ -16,8 +18,6 @@ from pytest_k8sha.clusters.kube.objects import (
     labels_of,
     name_of,
 )
-from pytest_k8sha.clusters.providers.base import Faults
-from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
 from tests.integration.whatif.helpers.random_setups import CUSTOM_OWNERS, OWNERS, SetUp

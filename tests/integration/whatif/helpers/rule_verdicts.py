@@ -9,8 +9,9 @@ from itertools import chain
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.rules.workloads import budgets, replacements, updates
+from pytest_k8sha.rules.workloads.disruptions import budgets, updates
 from pytest_k8sha.rules.workloads.model import Inventory
+from pytest_k8sha.rules.workloads.pod_placement import replacements
 from pytest_k8sha.rules.workloads.restarts import next_pods
 from pytest_k8sha.rules.workloads.restarts.admission import Admission
 from pytest_k8sha.rules.workloads.restarts.lookup import Lookup

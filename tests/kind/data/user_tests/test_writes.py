@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha import Inconclusive
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 
 ROOT = Path(__file__).parents[4]
 STORE = ROOT / "examples" / "guestbook" / "k8s" / "store.yaml"

@@ -19,10 +19,10 @@ import pytest
 
 from pytest_k8sha.clusters.kube.client import Client
 from pytest_k8sha.clusters.kube.kubeconfig import Context
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.clock import Deadline
 from pytest_k8sha.core.errors import ApiError, ImpactRefused, TransportError
 from pytest_k8sha.core.model import Impact, Run
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.guard import Guard
 from pytest_k8sha.core.wait import eventually
 

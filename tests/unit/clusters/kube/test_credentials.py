@@ -16,7 +16,7 @@ from cryptography.x509.oid import NameOID
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pytest_k8sha.clusters.kube import credentials
+from pytest_k8sha.clusters.kube.auth import credentials
 from pytest_k8sha.clusters.kube.kubeconfig import Context
 
 END = datetime(2030, 1, 2, 3, 4, 5, tzinfo=UTC)

@@ -14,11 +14,11 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from pytest_k8sha.clusters.kube import kubeconfig
+from pytest_k8sha.clusters.kube.auth.credential_source import Credential, CredentialSource
+from pytest_k8sha.clusters.kube.auth.user_credentials import FILE_PERIOD
 from pytest_k8sha.clusters.kube.client import Client
-from pytest_k8sha.clusters.kube.connection import SharedConnector
-from pytest_k8sha.clusters.kube.credential_source import Credential, CredentialSource
 from pytest_k8sha.clusters.kube.kubeconfig import Context
-from pytest_k8sha.clusters.kube.user_credentials import FILE_PERIOD
+from pytest_k8sha.clusters.kube.transport.connection import SharedConnector
 from pytest_k8sha.clusters.providers.local.certs import Authority
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, UsageError

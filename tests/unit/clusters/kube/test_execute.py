@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.kube import execute
-from pytest_k8sha.clusters.kube.exec_session import CommandEnded, ExecSession
+from pytest_k8sha.clusters.kube.streaming import execute
+from pytest_k8sha.clusters.kube.streaming.exec_session import CommandEnded, ExecSession
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import TransportError
 
@@ -67,7 +67,8 @@ def test_a_conversation_tells_how_its_command_ended(
         [[], *[[] for _ in range(looks)], [(ERR, b"no such table"), (STATUS, DONE)]]
     )
     monkeypatch.setattr(
-        "pytest_k8sha.clusters.kube.exec_session.connect", lambda *_, **__: (socket, "/exec")
+        "pytest_k8sha.clusters.kube.streaming.exec_session.connect",
+        lambda *_, **__: (socket, "/exec"),
     )
     talk = ExecSession(None, "pod", "space", ["psql"])  # type: ignore[arg-type]
     with pytest.raises(CommandEnded, match="no such table"):

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.clusters.kube.discovery import Kind
-from pytest_k8sha.clusters.kube.list_cache import Snapshot
+from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
 from pytest_k8sha.clusters.kube.resources import Resource
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.model import Impact

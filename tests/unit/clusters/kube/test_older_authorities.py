@@ -14,9 +14,9 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from pytest_k8sha.clusters.kube.etcd import Etcd, EtcdAccess
-from pytest_k8sha.core import http_request
 from pytest_k8sha.core.errors import TransportError
 from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.network import http_request
 from tests.beside import served
 from tests.json_server import client_of
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from pytest_k8sha.clusters.kube.patches import Step, apply_step
+from pytest_k8sha.core.kubernetes.patches import Step, apply_step
 
 
 @pytest.mark.parametrize(

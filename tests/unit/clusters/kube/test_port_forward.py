@@ -9,14 +9,14 @@ from typing import Any, Self
 
 import pytest
 
-from pytest_k8sha.clusters.kube.forward import DATA, ERRORS
+from pytest_k8sha.clusters.kube.streaming.forward import DATA, ERRORS
 from pytest_k8sha.clusters.verbs.port_forward import HOST, PortForward
 from pytest_k8sha.core.errors import Inconclusive
 
 
 class Pod:
-    """One connection to a pod, as `pytest_k8sha.clusters.kube.forward.Forward` has it: answers each message by
-    ``answer``, after which the pod closes the connection."""
+    """One connection to a pod, as `pytest_k8sha.clusters.kube.streaming.forward.Forward` has it: answers each message
+    by ``answer``, after which the pod closes the connection."""
 
     def __init__(self, kind: int, answer: bytes) -> None:
         self._answer = (0, kind, answer)

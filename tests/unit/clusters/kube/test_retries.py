@@ -7,9 +7,9 @@ from contextlib import suppress
 
 import pytest
 
-from pytest_k8sha.clusters.kube import retries as module
-from pytest_k8sha.clusters.kube.list_cache import Compactor
-from pytest_k8sha.clusters.kube.retries import Retries
+from pytest_k8sha.clusters.kube.listing.list_cache import Compactor
+from pytest_k8sha.clusters.kube.transport import retries as module
+from pytest_k8sha.clusters.kube.transport.retries import Retries
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, RequestError, TransportError
 

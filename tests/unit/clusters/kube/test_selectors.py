@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pytest_k8sha.clusters.kube.selectors import covers, selects, text
+from pytest_k8sha.core.kubernetes.selectors import covers, selects, text
 
 LABELS = {"app": "web", "tier": "front"}
 words = st.text("abc", min_size=1, max_size=3)

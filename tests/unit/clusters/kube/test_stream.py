@@ -14,9 +14,9 @@ from contextlib import ExitStack, closing
 import pytest
 from websocket import ABNF
 
-from pytest_k8sha.clusters.kube.exec_session import ExecSession
 from pytest_k8sha.clusters.kube.kubeconfig import single_context
-from pytest_k8sha.clusters.kube.stream import Stream
+from pytest_k8sha.clusters.kube.streaming.exec_session import ExecSession
+from pytest_k8sha.clusters.kube.streaming.stream import Stream
 from pytest_k8sha.clusters.providers.local.certs import Authority
 from pytest_k8sha.clusters.providers.local.nodes import connect
 from pytest_k8sha.core import clock

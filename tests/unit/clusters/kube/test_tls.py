@@ -15,18 +15,18 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.kube import tls
 from pytest_k8sha.clusters.kube.client import Client
-from pytest_k8sha.clusters.kube.connection import Connector
 from pytest_k8sha.clusters.kube.etcd import Etcd, EtcdAccess
 from pytest_k8sha.clusters.kube.kubeconfig import Context
+from pytest_k8sha.clusters.kube.transport import tls
+from pytest_k8sha.clusters.kube.transport.connection import Connector
 from pytest_k8sha.clusters.providers.base import Listener
 from pytest_k8sha.clusters.providers.local.certs import Authority, write
-from pytest_k8sha.core import descriptors
 from pytest_k8sha.core.errors import TransportError
 from pytest_k8sha.core.model import Impact, Run
+from pytest_k8sha.core.runtime import descriptors
 from pytest_k8sha.core.safety.guard import Guard
-from pytest_k8sha.faults.probes import tls_handshake
+from pytest_k8sha.faults.probes.clients import tls_handshake
 from pytest_k8sha.systems.etcd.gateway import Gateway, MemberGone
 
 

@@ -18,8 +18,8 @@ from pytest_k8sha.clusters.providers.local import build, download
 from pytest_k8sha.clusters.providers.local.commands import PROGRAMS
 from pytest_k8sha.clusters.providers.local.download import Release, Unreachable, fetch, release_of
 from pytest_k8sha.clusters.providers.local.programs import ETCD_VERSION, KWOK_VERSION, Finder
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import ChecksumMismatch, EnvironmentFailure, WaitTimeout
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import Settings
 from tests.beside import served
 from tests.mirror import Files, archive, publish, publish_all

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha.clusters.providers.local import ports
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import EnvironmentFailure
+from pytest_k8sha.core.runtime import processes
 
 HOLDER = """
 import os, sys

@@ -10,7 +10,7 @@ import pytest
 from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.clusters.kube import retries
+from pytest_k8sha.clusters.kube.transport import retries
 from pytest_k8sha.clusters.providers.twin import snapshot_file
 from pytest_k8sha.clusters.providers.twin.resources import DEFINITIONS
 from pytest_k8sha.clusters.providers.twin.snapshot import remedy_for

@@ -7,9 +7,9 @@ from contextlib import ExitStack, closing
 
 import pytest
 
-from pytest_k8sha.clusters.kube.forward import DATA
+from pytest_k8sha.clusters.kube.streaming.forward import DATA
 from pytest_k8sha.clusters.verbs.port_forward import PortForward
-from pytest_k8sha.core import descriptors
+from pytest_k8sha.core.runtime import descriptors
 
 FILE_LIMIT = 4096
 

@@ -9,8 +9,8 @@ from unittest.mock import MagicMock
 import pytest
 
 from pytest_k8sha import RequestFailed
-from pytest_k8sha.clusters.kube.forward import DATA, ERRORS
-from pytest_k8sha.clusters.service_verbs import ServiceVerbs
+from pytest_k8sha.clusters.kube.streaming.forward import DATA, ERRORS
+from pytest_k8sha.clusters.methods.service_verbs import ServiceVerbs
 from pytest_k8sha.clusters.verbs import http_exchange
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import UsageError

@@ -15,7 +15,7 @@ from click.testing import CliRunner
 
 from pytest_k8sha import reports
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.core import garbage_collection
+from pytest_k8sha.core.runtime import garbage_collection
 from pytest_k8sha.core.safety import hash_chain, record_line
 from tests.unit.core.safety.sample_record import ANCHOR, LINES, RECORD, problems
 from tests.unit.drill_sample import write_drill

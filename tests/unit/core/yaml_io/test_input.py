@@ -26,8 +26,9 @@ from pytest_k8sha.disaster_recovery.backup.manifests import backup
 from pytest_k8sha.disaster_recovery.continuity import bia
 from pytest_k8sha.disaster_recovery.continuity import files as continuity
 from pytest_k8sha.drills import files as drills
-from pytest_k8sha.reports import exceptions, exceptions_file
-from pytest_k8sha.rules.tenancy import mapping
+from pytest_k8sha.reports import exceptions
+from pytest_k8sha.reports.exceptions import exceptions_file
+from pytest_k8sha.rules.tenancy.discovery import mapping
 
 if TYPE_CHECKING:
     from pathlib import Path

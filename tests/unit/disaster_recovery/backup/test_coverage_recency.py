@@ -8,12 +8,12 @@ from types import SimpleNamespace
 import pytest
 
 from pytest_k8sha.clusters.dependencies.graph import DependencyMap
-from pytest_k8sha.clusters.kube.objects import group_of
-from pytest_k8sha.clusters.kube.summaries import summarize
+from pytest_k8sha.clusters.kube.listing.summaries import summarize
 from pytest_k8sha.clusters.providers.twin import origin
 from pytest_k8sha.clusters.providers.twin.placeholders import placeholder
 from pytest_k8sha.clusters.providers.twin.redaction import redact
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.disaster_recovery.backup.coverage import cronjobs
 from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
 from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects

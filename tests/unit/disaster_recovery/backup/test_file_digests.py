@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha.clusters.kube.timestamps import seconds_of
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.disaster_recovery.backup import helper_pod
 from pytest_k8sha.disaster_recovery.backup.plan import VolumePlan
 from pytest_k8sha.disaster_recovery.backup.volumes import file_digests

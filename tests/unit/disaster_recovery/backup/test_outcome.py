@@ -15,7 +15,7 @@ from pytest_k8sha.disaster_recovery.backup.outcome.node_labels import required_l
 from pytest_k8sha.disaster_recovery.backup.outcome.state import RestoredState
 from pytest_k8sha.disaster_recovery.backup.outcome.verdicts import RestoreTarget, RestoreVerdicts
 from pytest_k8sha.drills.context import StepOutcome
-from pytest_k8sha.drills.restore_outcome import with_findings
+from pytest_k8sha.drills.step_kinds.restore_outcome import with_findings
 from pytest_k8sha.rules.workloads.scheduler.node_affinity import requiring
 from tests.restore_objects import by_key, claim, manifest, results, service, volume, workload
 

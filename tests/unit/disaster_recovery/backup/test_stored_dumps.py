@@ -12,10 +12,10 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.kube.execute import Executed
-from pytest_k8sha.core import processes
+from pytest_k8sha.clusters.kube.streaming.execute import Executed
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.disaster_recovery.backup.databases import (
     dump_source,
     dump_stores,

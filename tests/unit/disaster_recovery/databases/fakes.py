@@ -7,8 +7,8 @@ from types import SimpleNamespace
 
 from pytest_k8sha.disaster_recovery.databases import discovery, operators
 from pytest_k8sha.disaster_recovery.databases.engine import Engine, Replication, Status
-from pytest_k8sha.faults.probes.stores import SqlRefused
-from pytest_k8sha.faults.probes.writes import Record
+from pytest_k8sha.faults.probes.data_loss.stores import SqlRefused
+from pytest_k8sha.faults.probes.data_loss.writes import Record
 
 
 @dataclass

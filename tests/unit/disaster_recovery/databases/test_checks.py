@@ -21,7 +21,7 @@ from pytest_k8sha.disaster_recovery.databases.named import NamedDatabase
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.traffic_thresholds import DEFAULTS
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability import (
+from pytest_k8sha.suites.availability.stateful import (
     database_leader_loss,
     database_replicas,
     database_replication,

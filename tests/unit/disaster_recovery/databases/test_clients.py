@@ -22,10 +22,10 @@ from pytest_k8sha.disaster_recovery.databases.endpoints import endpoints_of
 from pytest_k8sha.disaster_recovery.databases.engine import Endpoint
 from pytest_k8sha.disaster_recovery.databases.failover_trial import Case
 from pytest_k8sha.disaster_recovery.databases.named import NamedDatabase
+from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
+from pytest_k8sha.faults.probes.data_loss.read_anomalies import Read, as_bits
+from pytest_k8sha.faults.probes.data_loss.writes import Attempt, Outcome
 from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.faults.probes.ledger import Ledger
-from pytest_k8sha.faults.probes.read_anomalies import Read, as_bits
-from pytest_k8sha.faults.probes.writes import Attempt, Outcome
 from pytest_k8sha.rules.judge import Judge
 from tests.unit.disaster_recovery.databases.fakes import World, primary, replica
 

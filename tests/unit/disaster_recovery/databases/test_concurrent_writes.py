@@ -18,9 +18,9 @@ from pytest_k8sha.disaster_recovery.databases.concurrent_writes import (
     ConcurrentWrites,
     MemberWrites,
 )
+from pytest_k8sha.faults.probes.data_loss.stores import SqlRefused
+from pytest_k8sha.faults.probes.data_loss.writes import Attempt, Outcome
 from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.faults.probes.stores import SqlRefused
-from pytest_k8sha.faults.probes.writes import Attempt, Outcome
 from pytest_k8sha.systems.postgres import psql
 from pytest_k8sha.systems.postgres.database import Postgres, PostgresPlug
 

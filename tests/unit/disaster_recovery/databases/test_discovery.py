@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 from pydantic import ValidationError
 
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.disaster_recovery.databases import discovery
 from pytest_k8sha.disaster_recovery.databases.engine import Login
 from pytest_k8sha.disaster_recovery.databases.named import NamedDatabase

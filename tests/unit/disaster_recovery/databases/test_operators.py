@@ -18,10 +18,10 @@ from pytest_k8sha.disaster_recovery.databases import operators
 from pytest_k8sha.disaster_recovery.databases.base import SplitBrain
 from pytest_k8sha.disaster_recovery.databases.concurrent_writes import ConcurrentWrites
 from pytest_k8sha.drills.clients import LeaderStore
+from pytest_k8sha.faults.probes.data_loss.writes import Outcome, Record
 from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.faults.probes.writes import Outcome, Record
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability import database_replication
+from pytest_k8sha.suites.availability.stateful import database_replication
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence

@@ -7,7 +7,7 @@ import pytest
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.databases import services
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability.database_replicas import check_services
+from pytest_k8sha.suites.availability.stateful.database_replicas import check_services
 from tests.unit.disaster_recovery.databases.fakes import World, primary, replica
 
 PASSED, FAILED, SKIPPED = Verdict.PASSED, Verdict.FAILED, Verdict.NOT_EVALUATED

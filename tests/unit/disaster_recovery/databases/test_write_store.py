@@ -10,7 +10,7 @@ import pytest
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.disaster_recovery.databases.selection import database_of
 from pytest_k8sha.disaster_recovery.databases.write_store import DatabaseStore
-from pytest_k8sha.faults.probes.writes import Outcome
+from pytest_k8sha.faults.probes.data_loss.writes import Outcome
 from pytest_k8sha.faults.service_tests.writes.store import StoreUnavailable
 
 

@@ -19,7 +19,7 @@ import pytest
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ImpactRefused, UsageError
 from pytest_k8sha.core.model import Impact
-from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
 from pytest_k8sha.disaster_recovery.failover.mechanisms.base import (
     Guarded,

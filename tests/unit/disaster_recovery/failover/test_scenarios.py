@@ -17,7 +17,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.undo_names import BOOK, HOME
+from pytest_k8sha.clusters.cleanup.undo_names import BOOK, HOME
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import (
     EnvironmentFailure,

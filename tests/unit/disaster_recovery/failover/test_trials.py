@@ -19,14 +19,14 @@ from pytest_k8sha.disaster_recovery.failover.scenarios.environment import Return
 from pytest_k8sha.disaster_recovery.failover.scenarios.mechanism_watch import Look, Watch
 from pytest_k8sha.disaster_recovery.failover.scenarios.scenarios import SECOND_FAULT_RATIO, Trial
 from pytest_k8sha.disaster_recovery.failover.scenarios.traffic import Store, Writes
-from pytest_k8sha.faults.probes.ledger import Ledger
-from pytest_k8sha.faults.probes.loss import Loss
+from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
+from pytest_k8sha.faults.probes.data_loss.loss import Loss
+from pytest_k8sha.faults.probes.data_loss.split_brain import AcknowledgedWrite
+from pytest_k8sha.faults.probes.data_loss.writer import LedgerWriter
+from pytest_k8sha.faults.probes.data_loss.writes import Attempt, Outcome
 from pytest_k8sha.faults.probes.outage import Fault, Outage
 from pytest_k8sha.faults.probes.sample import Outcome as Sent
 from pytest_k8sha.faults.probes.sample import Sample
-from pytest_k8sha.faults.probes.split_brain import AcknowledgedWrite
-from pytest_k8sha.faults.probes.writer import LedgerWriter
-from pytest_k8sha.faults.probes.writes import Attempt, Outcome
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.failover import service_failover, switchover
 from tests import detection

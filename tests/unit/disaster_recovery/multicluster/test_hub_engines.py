@@ -13,9 +13,9 @@ import pytest
 import yaml
 
 from pytest_k8sha.clusters.capabilities import Capabilities
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import FileProblems, Inconclusive, NotEvaluated
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.disaster_recovery.multicluster.engines import ClusterOverride, EachMember, known
 from pytest_k8sha.disaster_recovery.multicluster.federation import Plan, load

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.core import descriptors
+from pytest_k8sha.core.runtime import descriptors
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.calls.agent import headers, http2
 from pytest_k8sha.faults.calls.agent.streams import Streams

@@ -9,7 +9,7 @@ from unittest.mock import MagicMock
 
 import pytest
 
-from pytest_k8sha.clusters.kube.exec_session import CommandEnded
+from pytest_k8sha.clusters.kube.streaming.exec_session import CommandEnded
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.faults.calls import agents
 from pytest_k8sha.faults.calls.agent import iptables

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pytest_k8sha.cli.chaos_view import COLUMNS, budget_left, sparkline
+from pytest_k8sha.cli.experiments.chaos_view import COLUMNS, budget_left, sparkline
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.faults.chaos.abort import Abort, ManualAbort, any_of

@@ -14,8 +14,8 @@ from pytest_k8sha.faults.chaos.engine import ManifestEngine
 from pytest_k8sha.faults.chaos.engines.registry import engine_for
 from pytest_k8sha.faults.chaos.lint import catalogue
 from pytest_k8sha.faults.chaos.spec import ManifestFormat
-from pytest_k8sha.rules.lint.chaos_linters import ManifestLinter
 from pytest_k8sha.rules.lint.engine.finding import Report, Rule
+from pytest_k8sha.rules.lint.for_systems.chaos_linters import ManifestLinter
 
 if TYPE_CHECKING:
     from pathlib import Path

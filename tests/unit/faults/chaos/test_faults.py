@@ -8,7 +8,7 @@ import pytest
 
 from pytest_k8sha.faults.chaos.faults import node_fault, pod_fault
 from pytest_k8sha.faults.chaos.spec import order
-from pytest_k8sha.suites.availability.database_leader_loss import Case
+from pytest_k8sha.suites.availability.stateful.database_leader_loss import Case
 
 UNUSED: Any = None
 

@@ -24,14 +24,18 @@ from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.rules.catalogue import spec_of
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.system_checks import api_groups, lacks_system
-from pytest_k8sha.suites.availability.mesh_traffic import (
+from pytest_k8sha.suites.availability.networking.mesh_traffic import (
     judge_outage,
     judge_share,
     kept_busy,
     share_interval,
 )
 from pytest_k8sha.suites.failover.mesh_failover import judge_move
-from pytest_k8sha.suites.tenancy.mesh_access import Forbidden, check_mtls, judge_policy
+from pytest_k8sha.suites.tenancy.network_isolation.mesh_access import (
+    Forbidden,
+    check_mtls,
+    judge_policy,
+)
 from tests import detection
 
 A, B = Reply(200, "server-a"), Reply(200, "server-b")

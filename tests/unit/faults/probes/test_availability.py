@@ -16,7 +16,7 @@ from pytest_k8sha.faults.chaos.spec import order
 from pytest_k8sha.faults.probes.availability import Probe, availability
 from pytest_k8sha.faults.probes.outage import Fault
 from pytest_k8sha.faults.probes.sample import Outcome, Sample, SampleFile
-from pytest_k8sha.plugin.chaos_fixture import Chaos, Wanted
+from pytest_k8sha.plugin.fixture_support.chaos_fixture import Chaos, Wanted
 from pytest_k8sha.rules.judge import Judge
 
 STOP = order("stop", "stop", members={"component": "etcd"})

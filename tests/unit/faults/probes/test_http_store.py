@@ -14,16 +14,18 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.core import clock, http_request, processes
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.network import http_request
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.disaster_recovery.failover.http_server import Response, Server
-from pytest_k8sha.faults.probes import loss
+from pytest_k8sha.faults.probes.data_loss import loss
+from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
+from pytest_k8sha.faults.probes.data_loss.stores import HttpStore
+from pytest_k8sha.faults.probes.data_loss.writer import LedgerWriter
+from pytest_k8sha.faults.probes.data_loss.writes import Outcome, Record
 from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.faults.probes.ledger import Ledger
-from pytest_k8sha.faults.probes.stores import HttpStore
-from pytest_k8sha.faults.probes.writer import LedgerWriter
-from pytest_k8sha.faults.probes.writes import Outcome, Record
 from pytest_k8sha.rules.judge import Judge
 from tests.beside import meanwhile, served, soon
 

@@ -21,13 +21,13 @@ from hypothesis import strategies as st
 
 from pytest_k8sha.core.errors import EnvironmentFailure, Inconclusive, UsageError
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
+from pytest_k8sha.faults.probes.data_loss.loss import Reading
+from pytest_k8sha.faults.probes.data_loss.stores import DbApi, HttpStore, SqlRefused, SqlStore
+from pytest_k8sha.faults.probes.data_loss.writer import LedgerWriter
+from pytest_k8sha.faults.probes.data_loss.writes import Attempt, Outcome, Record
 from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.faults.probes.ledger import Ledger
-from pytest_k8sha.faults.probes.loss import Reading
-from pytest_k8sha.faults.probes.stores import DbApi, HttpStore, SqlRefused, SqlStore
 from pytest_k8sha.faults.probes.thresholds import verdict
-from pytest_k8sha.faults.probes.writer import LedgerWriter
-from pytest_k8sha.faults.probes.writes import Attempt, Outcome, Record
 from tests.beside import served, soon
 
 

@@ -12,10 +12,10 @@ from hypothesis import strategies as st
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.faults.probes import loss
+from pytest_k8sha.faults.probes.data_loss import loss
+from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
+from pytest_k8sha.faults.probes.data_loss.writes import Attempt, Outcome, Record
 from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.faults.probes.ledger import Ledger
-from pytest_k8sha.faults.probes.writes import Attempt, Outcome, Record
 from pytest_k8sha.rules.judge import Judge
 from tests.thorough import examples
 

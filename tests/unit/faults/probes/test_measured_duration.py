@@ -9,8 +9,8 @@ import pytest
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
-from pytest_k8sha.reports.timeline import Timeline
-from pytest_k8sha.reports.timeline_svg import draw
+from pytest_k8sha.reports.sections.timeline import Timeline
+from pytest_k8sha.reports.sections.timeline_svg import draw
 from pytest_k8sha.rules.judge import Judge
 
 

@@ -11,13 +11,13 @@ import pytest
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
 from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
+from pytest_k8sha.faults.probes.data_loss.writes import Attempt, Outcome, Record
 from pytest_k8sha.faults.probes.interval import Interval, worst
-from pytest_k8sha.faults.probes.ledger import Ledger
 from pytest_k8sha.faults.probes.measurement import Measurement, MeasurementResult
 from pytest_k8sha.faults.probes.outage import Fault, Outage
 from pytest_k8sha.faults.probes.sample import Outcome as SampleOutcome
 from pytest_k8sha.faults.probes.sample import Sample
-from pytest_k8sha.faults.probes.writes import Attempt, Outcome, Record
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

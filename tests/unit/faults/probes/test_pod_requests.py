@@ -9,13 +9,13 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.kube.http_response import length
+from pytest_k8sha.clusters.kube.streaming.http_response import length
 from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.core.errors import NotEvaluated, UsageError
 from pytest_k8sha.core.model import Impact, Run
+from pytest_k8sha.faults.probes.clients.pod_client import PodProbeClient
 from pytest_k8sha.faults.probes.outage import Outage
-from pytest_k8sha.faults.probes.pod_client import PodProbeClient
 from pytest_k8sha.faults.probes.pod_target import inside
 from pytest_k8sha.faults.probes.sample import Outcome, Sample
 
@@ -72,7 +72,9 @@ def test_the_agents_words(
     answer: bytes, outcome: Outcome, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """What the service did, what its name did, and what was not observed."""
-    monkeypatch.setattr("pytest_k8sha.faults.probes.pod_client.client_of", lambda *_, **__: None)
+    monkeypatch.setattr(
+        "pytest_k8sha.faults.probes.clients.pod_client.client_of", lambda *_, **__: None
+    )
     order: dict[str, Any] = inside(cluster(tmp_path), "http://web/", expect="welcome").describe()
     asker = PodProbeClient({**order, **POD})
     assert asker._parse_report("nonce", answer).outcome is outcome

@@ -17,10 +17,10 @@ from urllib.parse import parse_qs, unquote_to_bytes, urlsplit
 import pytest
 
 from pytest_k8sha.clusters.providers.local.certs import Authority
-from pytest_k8sha.faults.probes.pod_client import PodProbeClient, _get
-from pytest_k8sha.faults.probes.pod_requests import UNSIGNED, Relayed
+from pytest_k8sha.faults.probes.clients.pod_client import PodProbeClient, _get
+from pytest_k8sha.faults.probes.clients.pod_requests import UNSIGNED, Relayed
+from pytest_k8sha.faults.probes.clients.protocols import Result
 from pytest_k8sha.faults.probes.pod_target import inside
-from pytest_k8sha.faults.probes.protocols import Result
 from pytest_k8sha.faults.probes.sample import Outcome
 from pytest_k8sha.faults.probes.target import Target
 from tests.unit.faults.probes.test_pod_requests import POD, cluster
@@ -125,7 +125,9 @@ Ask = Callable[[str], Result]
 @pytest.fixture
 def ask(agent: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Ask:
     """What a probe from a pod makes of what the agent says of a target."""
-    monkeypatch.setattr("pytest_k8sha.faults.probes.pod_client.client_of", lambda *_, **__: None)
+    monkeypatch.setattr(
+        "pytest_k8sha.faults.probes.clients.pod_client.client_of", lambda *_, **__: None
+    )
 
     def asked(url: str) -> Result:
         errands = PodProbeClient({**inside(cluster(tmp_path), url).describe(), **POD})
@@ -228,7 +230,9 @@ def test_what_is_no_word_of_a_connection_is_none(
     words: str, outcome: Outcome, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Ends of a dialling that no far side here can bring about; the pod's own trouble says nothing of the target."""
-    monkeypatch.setattr("pytest_k8sha.faults.probes.pod_client.client_of", lambda *_, **__: None)
+    monkeypatch.setattr(
+        "pytest_k8sha.faults.probes.clients.pod_client.client_of", lambda *_, **__: None
+    )
     target = PodProbeClient(
         {**inside(cluster(tmp_path), "tcp://db:5432").describe(), **POD}
     )._target

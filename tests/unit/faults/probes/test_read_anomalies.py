@@ -8,14 +8,14 @@ from random import Random
 
 import pytest
 
-from pytest_k8sha.faults.probes.read_anomalies import (
+from pytest_k8sha.faults.probes.data_loss.read_anomalies import (
     Anomaly,
     History,
     Read,
     as_bits,
     find_anomalies,
 )
-from pytest_k8sha.faults.probes.writes import Attempt, Outcome
+from pytest_k8sha.faults.probes.data_loss.writes import Attempt, Outcome
 from tests import porcupine
 
 OK, FAIL, INFO = Outcome.OK, Outcome.FAIL, Outcome.INFO

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.faults.probes import shared_hostname
-from pytest_k8sha.faults.probes.control_plane import Endpoint
+from pytest_k8sha.faults.probes.cluster_health import shared_hostname
+from pytest_k8sha.faults.probes.cluster_health.control_plane import Endpoint
 from pytest_k8sha.rules.judge import Judge
 from tests.unit.faults.probes.test_control_plane import NOW, lease
 

@@ -7,7 +7,11 @@ import random
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pytest_k8sha.faults.probes.split_brain import AcknowledgedWrite, find_split_brain, writer_terms
+from pytest_k8sha.faults.probes.data_loss.split_brain import (
+    AcknowledgedWrite,
+    find_split_brain,
+    writer_terms,
+)
 
 SPANS = st.lists(
     st.tuples(st.sampled_from(["east", "west", "north"]), st.floats(0.5, 5)), min_size=1, max_size=6

@@ -14,8 +14,8 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.probes.outage import Fault, Outage
 from pytest_k8sha.faults.probes.sample import Outcome, Sample
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads import service_frontends
 from pytest_k8sha.rules.workloads.inventory import without
+from pytest_k8sha.rules.workloads.networking import service_frontends
 from pytest_k8sha.suites.availability.broken_workloads import BrokenWorkloads, failure_of
 from tests.unit.workload_sample import inventory, pods, service, workload
 

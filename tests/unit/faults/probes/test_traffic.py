@@ -15,26 +15,26 @@ from pytest_k8sha.core.errors import UsageError, WaitTimeout
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes import traffic_thresholds
-from pytest_k8sha.faults.probes.measurement import MIN_RECOVERY_WAIT as BESIDE
-from pytest_k8sha.faults.probes.node_ports import EXCLUDE_FROM_LOAD_BALANCERS as NO_ENTRANCE
-from pytest_k8sha.faults.probes.node_ports import TOPOLOGY_MODE as NEARBY
-from pytest_k8sha.faults.probes.node_ports import entrance, node_port_service
-from pytest_k8sha.faults.probes.outage import Fault, Outage
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
-from pytest_k8sha.faults.probes.state_recorder import (
+from pytest_k8sha.faults.probes.cluster_health.state_recorder import (
     ClusterState,
     PodState,
     StateRecorder,
     serving,
     trouble,
 )
+from pytest_k8sha.faults.probes.measurement import MIN_RECOVERY_WAIT as BESIDE
+from pytest_k8sha.faults.probes.node_ports import EXCLUDE_FROM_LOAD_BALANCERS as NO_ENTRANCE
+from pytest_k8sha.faults.probes.node_ports import TOPOLOGY_MODE as NEARBY
+from pytest_k8sha.faults.probes.node_ports import entrance, node_port_service
+from pytest_k8sha.faults.probes.outage import Fault, Outage
+from pytest_k8sha.faults.probes.sample import Outcome, Sample
 from pytest_k8sha.faults.probes.traffic import Traffic, fitting, leads_to_all, target
 from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads import service_frontends
 from pytest_k8sha.rules.workloads.model import Inventory, Workload
-from pytest_k8sha.rules.workloads.service_frontends import DEFAULT_RATE, ServiceFrontend
-from pytest_k8sha.suites.availability import rolling_update, rollouts
+from pytest_k8sha.rules.workloads.networking import service_frontends
+from pytest_k8sha.rules.workloads.networking.service_frontends import DEFAULT_RATE, ServiceFrontend
+from pytest_k8sha.suites.availability.disruptions import rolling_update, rollouts
 from tests.beside import meanwhile
 
 

@@ -12,15 +12,16 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.kube.execute import Executed
-from pytest_k8sha.core import blocks, clock
+from pytest_k8sha.clusters.kube.streaming.execute import Executed
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.assertions import blocks
 from pytest_k8sha.core.errors import ClusterLost, Inconclusive, UsageError
 from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
+from pytest_k8sha.faults.probes.data_loss.writer import LedgerWriter
+from pytest_k8sha.faults.probes.data_loss.writes import Outcome
 from pytest_k8sha.faults.probes.fault_events import announced
-from pytest_k8sha.faults.probes.ledger import Ledger
 from pytest_k8sha.faults.probes.outage import Fault
-from pytest_k8sha.faults.probes.writer import LedgerWriter
-from pytest_k8sha.faults.probes.writes import Outcome
 from pytest_k8sha.faults.service_tests.writes import continuous, verdict
 from pytest_k8sha.faults.service_tests.writes.calls import StoreCalls
 from pytest_k8sha.faults.service_tests.writes.functions import (

@@ -14,14 +14,15 @@ import pytest
 
 import pytest_k8sha
 from pytest_k8sha import Inconclusive, Judge
-from pytest_k8sha.clusters.resilience_verbs import TrafficSpec
-from pytest_k8sha.core import blocks, clock
+from pytest_k8sha.clusters.methods.resilience_verbs import TrafficSpec
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.assertions import blocks
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.availability import availability
 from pytest_k8sha.faults.probes.fault_events import announced
 from pytest_k8sha.faults.service_tests import traffic
-from pytest_k8sha.plugin.objective_lines import objective_lines
+from pytest_k8sha.plugin.output.objective_lines import objective_lines
 
 pytestmark = pytest.mark.slow
 

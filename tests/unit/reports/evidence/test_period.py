@@ -15,14 +15,16 @@ import yaml
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ed25519
 
-from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.disaster_recovery.continuity import files
 from pytest_k8sha.disaster_recovery.continuity.period import Period
-from pytest_k8sha.reports import controls, pdf
+from pytest_k8sha.reports import controls
 from pytest_k8sha.reports.evidence import archive, irregularities, period_summary
 from pytest_k8sha.reports.evidence.night_coverage import Category
 from pytest_k8sha.reports.evidence.signing import SigningKey
+from pytest_k8sha.reports.formats import pdf
 from pytest_k8sha.reports.nightly import store
 from tests.unit import history_sample, year_sample
 from tests.unit.reports.evidence.command import k8sha

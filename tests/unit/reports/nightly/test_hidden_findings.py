@@ -10,7 +10,7 @@ import pytest
 
 from pytest_k8sha import reports
 from pytest_k8sha.cli import options
-from pytest_k8sha.cli.run_outcome import RunOutcome
+from pytest_k8sha.cli.checks.run_outcome import RunOutcome
 from tests.unit.cli.test_problem_commands import failure, finding, k8sha
 from tests.unit.reports.nightly.test_nightly import NIGHTS, OUT
 from tests.unit.reports.nightly.test_suggestion_nights import gauge

@@ -9,7 +9,7 @@ import pytest
 from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.reports import junit
+from pytest_k8sha.reports.formats import junit
 from pytest_k8sha.rules.judge import CONTROL
 from tests.unit.reports.nightly.test_nightly import CHECK, OUT
 from tests.unit.reports.test_model import result

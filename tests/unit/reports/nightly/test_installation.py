@@ -11,7 +11,7 @@ import yaml
 from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 
 CHART = Path(__file__).parents[4] / "templates" / "chart"
 FILES = {

@@ -16,14 +16,15 @@ import yaml
 from click.testing import CliRunner, Result
 
 from pytest_k8sha import reports
-from pytest_k8sha.cli import nightly
 from pytest_k8sha.cli.app import app
+from pytest_k8sha.cli.production import nightly
 from pytest_k8sha.clusters.capabilities import Capabilities
-from pytest_k8sha.core import http_request, processes
 from pytest_k8sha.core.errors import EnvironmentFailure, ProgramFailed
+from pytest_k8sha.core.network import http_request
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.hash_chain import Record, files
 from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
-from pytest_k8sha.reports import exports, junit
+from pytest_k8sha.reports.formats import exports, junit
 from pytest_k8sha.reports.nightly import metrics
 from tests.beside import served
 from tests.unit.reports.test_exposure import OWNERS, lab_may, owned_by_lab

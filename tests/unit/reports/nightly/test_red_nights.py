@@ -12,9 +12,10 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from pytest_k8sha.cli import nightly
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.core import processes, temporary
+from pytest_k8sha.cli.production import nightly
+from pytest_k8sha.core import temporary
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from tests.unit.reports.nightly.test_inconclusive_subjects import (
     ANY,

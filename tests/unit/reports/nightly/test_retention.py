@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from pytest_k8sha.cli.nightly import nightly
+from pytest_k8sha.cli.production.nightly import nightly
 from pytest_k8sha.reports.nightly.baseline import KEY
 from pytest_k8sha.reports.nightly.store import open_store
 from tests.unit.reports.nightly.test_nightly import NIGHTS

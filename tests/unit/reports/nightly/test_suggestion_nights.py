@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.reports.nightly.baseline import KEY
 from tests.unit.cli.test_problem_commands import ACCEPT, failure, finding, k8sha
 from tests.unit.reports.nightly.test_inconclusive_subjects import QUEUE, checked

@@ -7,7 +7,8 @@ import shutil
 import pytest
 import yaml
 
-from pytest_k8sha.rules.lint import files, linter
+from pytest_k8sha.rules.lint import linter
+from pytest_k8sha.rules.lint.sources import files
 from tests.third_party import program
 
 KINDS = {

@@ -7,7 +7,8 @@ import json
 
 import pytest
 
-from pytest_k8sha.rules.lint import files, linter
+from pytest_k8sha.rules.lint import linter
+from pytest_k8sha.rules.lint.sources import files
 
 VERSIONS = {
     "Deployment": "apps/v1",

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.rules.lint import files
 from pytest_k8sha.rules.lint.linter import Result, lint
+from pytest_k8sha.rules.lint.sources import files
 
 CHARTS = Path(__file__).parents[2] / "data" / "lint" / "charts"
 

@@ -13,8 +13,8 @@ from fnmatch import fnmatchcase
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.check_index import bundled_checks
-from pytest_k8sha.rules.lint.files import Text, Texts
 from pytest_k8sha.rules.lint.linter import lint
+from pytest_k8sha.rules.lint.sources.files import Text, Texts
 from tests.canaries import set_ups
 
 OBJECT_FIXTURES = {"cluster", "inventory", "judge", "namespaces", "request", "restarts"}

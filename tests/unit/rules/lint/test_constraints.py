@@ -11,8 +11,9 @@ import pytest
 import yaml
 
 from pytest_k8sha.clusters.kube import object_types
-from pytest_k8sha.rules.lint import constraints, files
+from pytest_k8sha.rules.lint import constraints
 from pytest_k8sha.rules.lint.linter import lint
+from pytest_k8sha.rules.lint.sources import files
 from tests.integration.rules.helpers import edits
 from tests.unit.rules.lint.test_repeatable import set_ups
 

@@ -10,13 +10,14 @@ import pytest
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.lint import files, linter, output, reference, rules
+from pytest_k8sha.rules.lint import linter, output, reference, rules
 from pytest_k8sha.rules.lint.containers.pods import Scope
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
+from pytest_k8sha.rules.lint.for_systems.system_rules import LintRules
 from pytest_k8sha.rules.lint.manifest_set import ManifestSet
-from pytest_k8sha.rules.lint.objects import read
-from pytest_k8sha.rules.lint.system_rules import LintRules
+from pytest_k8sha.rules.lint.sources import files
+from pytest_k8sha.rules.lint.sources.objects import read
 from tests import third_party
 
 ROOT = Path(__file__).parents[4]

@@ -8,7 +8,7 @@ from click.testing import CliRunner
 
 from pytest_k8sha import Judge, Verdict
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.suites.availability.proxy_configuration import judge_files
+from pytest_k8sha.suites.availability.networking.proxy_configuration import judge_files
 from pytest_k8sha.systems.haproxy.text_formats import FORMAT
 from tests.load_balancer_samples import GOOD
 

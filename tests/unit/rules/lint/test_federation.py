@@ -8,9 +8,10 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.core.registry import systems
-from pytest_k8sha.rules.lint import files, reference
+from pytest_k8sha.rules.lint import reference
 from pytest_k8sha.rules.lint.engine.shapes import Shape, from_openapi
 from pytest_k8sha.rules.lint.linter import Result, lint
+from pytest_k8sha.rules.lint.sources import files
 from pytest_k8sha.systems.argo_cd import resource_fields as argo_cd
 from pytest_k8sha.systems.flux import resource_fields as flux
 from pytest_k8sha.systems.karmada import resource_fields as karmada

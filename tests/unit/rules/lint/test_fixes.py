@@ -11,9 +11,10 @@ import yaml
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.faults.chaos.lint.fix import fix_file
-from pytest_k8sha.rules.lint import files, fixes
+from pytest_k8sha.rules.lint import fixes
 from pytest_k8sha.rules.lint.linter import lint
-from pytest_k8sha.rules.lint.objects import read
+from pytest_k8sha.rules.lint.sources import files
+from pytest_k8sha.rules.lint.sources.objects import read
 from tests.unit.rules.lint.fix_manifests import LABELS, QUOTA, as_yaml, budget, deployment, obj
 
 SPREAD = {

@@ -5,8 +5,8 @@ import time  # noqa: TID251 - this measures CPU time
 
 import pytest
 
-from pytest_k8sha.rules.lint import files
 from pytest_k8sha.rules.lint.linter import lint
+from pytest_k8sha.rules.lint.sources import files
 
 FACTOR = 8
 MAX_RATIO = 20

@@ -11,8 +11,9 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.core import limits
-from pytest_k8sha.rules.lint import files, output, skipped
+from pytest_k8sha.rules.lint import output
 from pytest_k8sha.rules.lint.linter import Result, lint
+from pytest_k8sha.rules.lint.sources import files, skipped
 from tests.unit.rules.lint.test_files import GOOD, run, written
 
 WEB = (GOOD / "web.yaml").read_text()

@@ -17,8 +17,9 @@ from pytest_k8sha.clusters.kube import object_types
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.rules.check_index import bundled_checks
-from pytest_k8sha.rules.lint import files, reference, rules
+from pytest_k8sha.rules.lint import reference, rules
 from pytest_k8sha.rules.lint.linter import Result, lint
+from pytest_k8sha.rules.lint.sources import files
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -10,8 +10,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.lint import files
 from pytest_k8sha.rules.lint.linter import lint
+from pytest_k8sha.rules.lint.sources import files
 from pytest_k8sha.systems import keepalived
 from tests.load_balancer_samples import CHANGES, GOOD, changed
 

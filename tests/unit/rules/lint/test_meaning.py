@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.rules.lint import files
 from pytest_k8sha.rules.lint.linter import lint
+from pytest_k8sha.rules.lint.sources import files
 
 
 def codes(*objects: Any) -> list[str]:

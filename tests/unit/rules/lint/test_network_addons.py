@@ -12,8 +12,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from pytest_k8sha.core import yaml_io
-from pytest_k8sha.rules.lint import files
 from pytest_k8sha.rules.lint.linter import Result, lint
+from pytest_k8sha.rules.lint.sources import files
 from tests import third_party
 from tests.unit.rules.lint.test_lint import _fields
 

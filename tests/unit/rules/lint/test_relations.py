@@ -9,8 +9,9 @@ import pytest
 
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.registry import systems
-from pytest_k8sha.rules.lint import files, linter, reference
+from pytest_k8sha.rules.lint import linter, reference
 from pytest_k8sha.rules.lint.relations import paths, schema
+from pytest_k8sha.rules.lint.sources import files
 from tests import third_party
 
 FILES = [

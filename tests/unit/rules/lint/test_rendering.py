@@ -9,12 +9,12 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.core.yaml_io.parser import unchecked_events
-from pytest_k8sha.rules.lint import files, renderers
 from pytest_k8sha.rules.lint.linter import Result, lint
-from pytest_k8sha.rules.lint.skipped import NEEDS_VALUE
+from pytest_k8sha.rules.lint.sources import files, renderers
+from pytest_k8sha.rules.lint.sources.skipped import NEEDS_VALUE
 from tests.third_party import program
 from tests.unit.rules.lint.test_files import run, written
 from tests.unit.rules.lint.web_manifests import SERVICE, WEB

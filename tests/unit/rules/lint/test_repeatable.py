@@ -13,12 +13,12 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.registry import systems
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.lint.files import Text, Texts
 from pytest_k8sha.rules.lint.linter import lint
+from pytest_k8sha.rules.lint.sources.files import Text, Texts
 
 VALUES = {"tenant": "acme", "neighbour": "globex"}
 

@@ -18,7 +18,8 @@ import pytest
 import yaml
 
 from pytest_k8sha.core.yaml_io import tree
-from pytest_k8sha.rules.lint import files, linter
+from pytest_k8sha.rules.lint import linter
+from pytest_k8sha.rules.lint.sources import files
 from tests.thorough import THOROUGH
 from tests.unit.rules.lint.rewrites import REWRITES
 

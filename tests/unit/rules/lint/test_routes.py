@@ -6,9 +6,10 @@ import random
 
 import pytest
 
-from pytest_k8sha.rules.lint import objects, route_rules
-from pytest_k8sha.rules.lint.files import Text
+from pytest_k8sha.rules.lint.manifest_rules import route_rules
 from pytest_k8sha.rules.lint.manifest_set import ManifestSet
+from pytest_k8sha.rules.lint.sources import objects
+from pytest_k8sha.rules.lint.sources.files import Text
 from pytest_k8sha.systems.gateway_api.objects import GatewayObjects
 from tests import rewording
 

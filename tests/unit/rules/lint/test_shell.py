@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.rules.lint.containers import backups, shell
 from pytest_k8sha.rules.lint.containers.pods import script_of
 from pytest_k8sha.rules.lint.engine.finding import FieldPath

@@ -11,7 +11,7 @@ from unittest.mock import Mock
 import pytest
 
 from pytest_k8sha.core.yaml_io import parser, tree
-from pytest_k8sha.rules.lint.system_rules import LINT_RULES, LintRules, terms_of
+from pytest_k8sha.rules.lint.for_systems.system_rules import LINT_RULES, LintRules, terms_of
 
 PLAIN = """
 apiVersion: apps/v1
@@ -28,7 +28,8 @@ data: {level: debug}
 """
 PROGRAM = """
 import sys
-from pytest_k8sha.rules.lint import files, linter
+from pytest_k8sha.rules.lint.sources import files
+from pytest_k8sha.rules.lint import linter
 assert linter.lint(files.Texts([files.Text("web.yaml", sys.stdin.read())])).judged
 print(*sys.modules)
 """
@@ -39,7 +40,7 @@ CUSTOM = """---
 """
 COMMAND = """
 import sys
-from pytest_k8sha.cli.lint import lint
+from pytest_k8sha.cli.checks.lint import lint
 lint.main(sys.argv[2:], standalone_mode=False)
 print(*sys.modules, file=sys.stderr)
 """

@@ -13,10 +13,11 @@ from hypothesis import strategies as st
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.yaml_io import tree
-from pytest_k8sha.rules.lint import files, reference
+from pytest_k8sha.rules.lint import reference
 from pytest_k8sha.rules.lint.containers.cluster_check import templates
 from pytest_k8sha.rules.lint.engine.finding import LintFinding
 from pytest_k8sha.rules.lint.linter import lint
+from pytest_k8sha.rules.lint.sources import files
 from pytest_k8sha.rules.workloads.model import Inventory, Workload
 from tests import third_party
 from tests.unit.rules.lint.test_lint import _fields

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from pytest_k8sha.rules.lint import files, reference
+from pytest_k8sha.rules.lint import reference
 from pytest_k8sha.rules.lint.engine.finding import LintFinding
 from pytest_k8sha.rules.lint.linter import lint
+from pytest_k8sha.rules.lint.sources import files
 from tests.unit.rules.lint.tenant_cases import ACCOUNT, GOOD, MISTAKES
 
 RULES = [rule for rule in reference.rules() if "LNT-080" <= rule.id <= "LNT-088"]

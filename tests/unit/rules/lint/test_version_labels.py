@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 import yaml
 
-from pytest_k8sha.rules.lint import files, linter
+from pytest_k8sha.rules.lint import linter
+from pytest_k8sha.rules.lint.sources import files
 
 APP = {"app": "web"}
 VERSION = "app.kubernetes.io/version"

@@ -6,8 +6,9 @@ from pathlib import Path
 import pytest
 import yaml
 
-from pytest_k8sha.rules.lint import files, linter, skipped
+from pytest_k8sha.rules.lint import linter
 from pytest_k8sha.rules.lint.containers import shell, shell_syntax
+from pytest_k8sha.rules.lint.sources import files, skipped
 
 WEB = Path(__file__).parents[2] / "data" / "lint" / "good" / "web.yaml"
 

@@ -13,8 +13,8 @@ from pytest_k8sha.clusters.dependencies.graph import DependencyMap
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.rules.lint import output
 from pytest_k8sha.rules.lint.containers.cluster_check import templates
-from pytest_k8sha.rules.lint.files import Text, Texts
 from pytest_k8sha.rules.lint.linter import lint
+from pytest_k8sha.rules.lint.sources.files import Text, Texts
 from pytest_k8sha.rules.tenancy.network.calls.findings import judge_calls
 from pytest_k8sha.rules.tenancy.network.calls.network import Network
 from pytest_k8sha.rules.tenancy.network.rules import Rules

@@ -9,11 +9,11 @@ from types import SimpleNamespace
 from pytest_k8sha.clusters.kube.discovery import Kind
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.tenancy.access import Pair
-from pytest_k8sha.rules.tenancy.authorizers import RULES
+from pytest_k8sha.rules.tenancy.permissions.access import Pair
+from pytest_k8sha.rules.tenancy.permissions.authorizers import RULES
 from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
-from pytest_k8sha.suites.tenancy import access_matrix, bound_subjects, public_bindings
 from pytest_k8sha.suites.tenancy.forbidden_requests import forbid_rights
+from pytest_k8sha.suites.tenancy.rbac import access_matrix, bound_subjects, public_bindings
 from tests.unit.rules.tenancy.test_public_bindings import DISCOVERY, USERS, binding, rbac
 from tests.unit.uncached import uncached
 

@@ -9,7 +9,15 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from pytest_k8sha.clusters.kube.discovery import Kind
-from pytest_k8sha.rules.tenancy.access import VERBS, Pair, Rule, Scan, listing, plan, served_pairs
+from pytest_k8sha.rules.tenancy.permissions.access import (
+    VERBS,
+    Pair,
+    Rule,
+    Scan,
+    listing,
+    plan,
+    served_pairs,
+)
 
 RESOURCES = ("pods", "secrets", "deployments")
 SUBRESOURCES = ("", "exec", "status")

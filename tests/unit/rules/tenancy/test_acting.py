@@ -14,8 +14,9 @@ from pytest_k8sha.rules.denial import expect_denied
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy import credentials, impersonation
 from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
-from pytest_k8sha.suites.tenancy import access_matrix, escalation, forbidden_requests
+from pytest_k8sha.suites.tenancy import forbidden_requests
 from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt
+from pytest_k8sha.suites.tenancy.rbac import access_matrix, escalation
 from tests.unit.uncached import uncached
 
 SECRET = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "db", "namespace": "globex"}}

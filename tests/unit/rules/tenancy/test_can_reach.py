@@ -6,8 +6,8 @@ import pytest
 
 from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.rules.tenancy.network import policy
-from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Outcome, ProbeResult
 from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
+from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import Outcome, ProbeResult
 from pytest_k8sha.rules.tenancy.network.reachability import Reachability
 from pytest_k8sha.rules.tenancy.network.rules import Rules
 from pytest_k8sha.rules.tenancy.reach import attempts, controls, targets

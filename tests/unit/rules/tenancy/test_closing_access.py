@@ -18,8 +18,8 @@ from pytest_k8sha.reports.exceptions import apply, rule_for
 from pytest_k8sha.reports.findings import offenders
 from pytest_k8sha.reports.history.tracker import Tracker
 from pytest_k8sha.reports.nightly.baseline import ClusterBaseline, changes
-from pytest_k8sha.rules.tenancy import access
-from pytest_k8sha.suites.tenancy import access_matrix, public_bindings
+from pytest_k8sha.rules.tenancy.permissions import access
+from pytest_k8sha.suites.tenancy.rbac import access_matrix, public_bindings
 from tests.thorough import seeds
 from tests.unit.history_sample import START, night, result
 from tests.unit.network_worlds import policy

@@ -8,7 +8,7 @@ import pytest
 
 from pytest_k8sha.clusters.kube.discovery import Kind
 from pytest_k8sha.core.errors import ApiError
-from pytest_k8sha.rules.tenancy.fixes import creators, pod_security, quotas
+from pytest_k8sha.suites.tenancy.fixes import creators, pod_security, quotas
 
 GROUP = "db.example.com"
 KINDS = [

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.rules.tenancy.policy_engines import EngineRule
-from pytest_k8sha.suites.tenancy.exemptions import exempting_changes
+from pytest_k8sha.suites.tenancy.admission.exemptions import exempting_changes
 from pytest_k8sha.systems.gatekeeper.admission_engines import gatekeeper_rules
 from pytest_k8sha.systems.kyverno.admission_engines import kyverno_rules
 

@@ -13,11 +13,11 @@ from pytest_k8sha.core.errors import EnvironmentFailure, FileProblems, UsageErro
 from pytest_k8sha.rules import denial
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy.guests.access import Access
-from pytest_k8sha.rules.tenancy.guests.pods import Outcome, denial_in
-from pytest_k8sha.rules.tenancy.leftovers import identifiers_of, refers_to
 from pytest_k8sha.rules.tenancy.models.registry import Models
-from pytest_k8sha.rules.tenancy.network.agnhost import Lane
-from pytest_k8sha.suites.tenancy import guest_network, guest_pods
+from pytest_k8sha.rules.tenancy.network.probing.agnhost import Lane
+from pytest_k8sha.suites.tenancy.guest_clusters import guest_network, guest_pods
+from pytest_k8sha.suites.tenancy.guest_clusters.pods import Outcome, denial_in
+from pytest_k8sha.suites.tenancy.provisioning.leftovers import identifiers_of, refers_to
 from pytest_k8sha.systems.kcp.tenancy_models import workspace_url
 
 SECURITY = 'Pod a is forbidden: pods "a" is forbidden: violates PodSecurity "baseline:latest": host namespaces'

@@ -10,8 +10,10 @@ from pytest_k8sha.clusters.dependencies.declared import map_of
 from pytest_k8sha.clusters.kube.discovery import Kind
 from pytest_k8sha.clusters.spec import Expectations
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.tenancy.fixes.network import isolate
-from pytest_k8sha.suites.tenancy import lifecycle, podsecurity_labels, written_connections
+from pytest_k8sha.suites.tenancy.admission import podsecurity_labels
+from pytest_k8sha.suites.tenancy.fixes.network import isolate
+from pytest_k8sha.suites.tenancy.network_isolation import written_connections
+from pytest_k8sha.suites.tenancy.provisioning import lifecycle
 from tests.unit.addon_clusters import network_policy, resource
 from tests.unit.dependency_sample import deployment, ingress, service
 from tests.unit.uncached import uncached
@@ -196,7 +198,9 @@ def test_no_patch_cuts_off_a_scraper_of_another_tenant(resources, has_fix, monke
         "subjects": [{"kind": "ServiceAccount", "name": "default", "namespace": "lab"}],
     }
     no_calls = SimpleNamespace(edges=(), gap_text="")
-    monkeypatch.setattr("pytest_k8sha.rules.tenancy.fixes.network.declared_map", lambda _: no_calls)
+    monkeypatch.setattr(
+        "pytest_k8sha.suites.tenancy.fixes.network.declared_map", lambda _: no_calls
+    )
 
     cluster, tenants = world(role, binding, deployment("bank/api"))
     assert bool(isolate(cluster, tenants, tenants[-1])) is has_fix
@@ -233,7 +237,7 @@ def test_a_missing_patch_names_the_load_balancer_and_the_known_calls(check, monk
         deployment("shop/web", {"CART_ADDR": "cart:80"}),
     ]
     calls = map_of(objects)
-    monkeypatch.setattr("pytest_k8sha.rules.tenancy.fixes.network.declared_map", lambda _: calls)
+    monkeypatch.setattr("pytest_k8sha.suites.tenancy.fixes.network.declared_map", lambda _: calls)
 
     judge = Judge()
     check(judge, *world(*objects))

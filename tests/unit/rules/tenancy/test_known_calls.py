@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.clusters.dependencies.edges import Edge
-from pytest_k8sha.rules.tenancy.fixes import known_calls
 from pytest_k8sha.rules.tenancy.network.rules import Rules
+from pytest_k8sha.suites.tenancy.fixes import known_calls
 from tests.unit.dependency_sample import deployment, ingress, manifest, service
 
 CALL = Edge("Deployment shop/web", "Service pay/api", 80, "environment", "API_URL")

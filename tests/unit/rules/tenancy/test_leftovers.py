@@ -12,10 +12,10 @@ from pytest_k8sha.clusters.spec import TenantOrder
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.tenancy.leftovers import identifiers_of, refers_to
 from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
-from pytest_k8sha.suites.tenancy import lifecycle
-from pytest_k8sha.suites.tenancy.creation import _pairs
+from pytest_k8sha.suites.tenancy.provisioning import lifecycle
+from pytest_k8sha.suites.tenancy.provisioning.creation import _pairs
+from pytest_k8sha.suites.tenancy.provisioning.leftovers import identifiers_of, refers_to
 from tests.unit.network_worlds import policy
 
 ACME = Tenant(

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.core.safety.secret_masks import Masks
-from pytest_k8sha.rules.tenancy import container_logs, object_summary
+from pytest_k8sha.rules.tenancy.failure_state import container_logs, object_summary
 
 VALUE = "sw0rdfish-4711"
 

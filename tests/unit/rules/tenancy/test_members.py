@@ -10,10 +10,10 @@ import pytest
 from pytest_k8sha.clusters.spec import TenantOrder
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.tenancy import grants
-from pytest_k8sha.rules.tenancy.access import Pair
+from pytest_k8sha.rules.tenancy.permissions import grants
+from pytest_k8sha.rules.tenancy.permissions.access import Pair
 from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
-from pytest_k8sha.suites.tenancy.bound_subjects import judge_members
+from pytest_k8sha.suites.tenancy.rbac.bound_subjects import judge_members
 from tests.unit.uncached import uncached
 
 PLATFORM = {"kind": "Group", "name": "sre"}

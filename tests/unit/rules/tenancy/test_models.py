@@ -17,7 +17,8 @@ from pytest_k8sha.clusters.spec import NoKeys, TenantOrder, from_file, from_opti
 from pytest_k8sha.core.errors import FileProblems, UsageError
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.rules.catalogue import Catalogue
-from pytest_k8sha.rules.tenancy import mapping, template
+from pytest_k8sha.rules.tenancy import template
+from pytest_k8sha.rules.tenancy.discovery import mapping
 from pytest_k8sha.rules.tenancy.models.base import check_promises
 from pytest_k8sha.rules.tenancy.models.namespace import NamespaceModel
 from pytest_k8sha.rules.tenancy.models.registry import Models

@@ -8,21 +8,21 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.kube.forward import DATA
+from pytest_k8sha.clusters.kube.streaming.forward import DATA
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import TransportError
-from pytest_k8sha.rules.tenancy.network import agnhost
-from pytest_k8sha.rules.tenancy.network import dial as network_dial
-from pytest_k8sha.rules.tenancy.network.agnhost import Agent, Lane, Line, dial
-from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
+from pytest_k8sha.rules.tenancy.network.probing import agnhost
+from pytest_k8sha.rules.tenancy.network.probing import dial as network_dial
+from pytest_k8sha.rules.tenancy.network.probing.agnhost import Agent, Lane, Line, dial
+from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
     Ask,
     Expected,
     Listener,
     Outcome,
     cells,
 )
-from pytest_k8sha.rules.tenancy.network.convergence import Enforced, verdict
-from pytest_k8sha.rules.tenancy.network.probe_pods import ProbePods, serve_sctp
+from pytest_k8sha.rules.tenancy.network.probing.probe_pods import ProbePods, serve_sctp
+from pytest_k8sha.suites.tenancy.network_isolation.convergence import Enforced, verdict
 from tests.unit.network_worlds import OTHER, WEB
 
 CELL = cells([OTHER], [Listener(WEB, (("TCP", 8080),))])[0]

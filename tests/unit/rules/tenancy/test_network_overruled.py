@@ -13,7 +13,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.tenancy.network.reachability import Reachability
 from pytest_k8sha.rules.tenancy.network.rules import IP_BLOCK, Rules
 from pytest_k8sha.rules.tenancy.network.tenant_connections import TenantConnections
-from pytest_k8sha.suites.tenancy.lifecycle import default_deny
+from pytest_k8sha.suites.tenancy.provisioning.lifecycle import default_deny
 from tests.unit.network_worlds import written
 from tests.unit.rules.tenancy.test_network_reachability import BANK, SHOP, judged
 from tests.unit.uncached import uncached

@@ -10,7 +10,8 @@ import pytest
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
+from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Namespace, Pod
+from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
     Cell,
     Listener,
     Outcome,
@@ -18,12 +19,11 @@ from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
     Table,
     cells,
 )
-from pytest_k8sha.rules.tenancy.network.convergence import Settled
-from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Namespace, Pod
 from pytest_k8sha.rules.tenancy.network.rules import Rules
-from pytest_k8sha.rules.tenancy.network.survey import Survey, unliftable
 from pytest_k8sha.rules.tenancy.tenant import Tenant
-from pytest_k8sha.suites.tenancy import network, probed_connections
+from pytest_k8sha.suites.tenancy.network_isolation import network, probed_connections
+from pytest_k8sha.suites.tenancy.network_isolation.convergence import Settled
+from pytest_k8sha.suites.tenancy.network_isolation.survey import Survey, unliftable
 from tests.unit.network_worlds import NODE1, NODE2, written
 from tests.unit.rules.tenancy.test_network_overruled import (
     ANYWHERE,

@@ -27,10 +27,10 @@ from pytest_k8sha.rules.tenancy.network.evaluate import evaluate
 from pytest_k8sha.rules.tenancy.network.policy import Policy, of
 from pytest_k8sha.rules.tenancy.network.port_ranges import LAST, PortRange, in_words, ranges
 from pytest_k8sha.rules.tenancy.network.reachability import Reachability, TenantPods, Workload
-from pytest_k8sha.rules.tenancy.network.survey import Rules
 from pytest_k8sha.rules.tenancy.network.tenant_connections import TenantConnections
 from pytest_k8sha.rules.tenancy.network.unevaluated import Unevaluated
-from pytest_k8sha.suites.tenancy.written_connections import judge_connections
+from pytest_k8sha.suites.tenancy.network_isolation.survey import Rules
+from pytest_k8sha.suites.tenancy.network_isolation.written_connections import judge_connections
 from tests import detection
 from tests.thorough import examples
 from tests.unit.network_worlds import policy, written

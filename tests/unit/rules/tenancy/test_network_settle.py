@@ -8,11 +8,10 @@ from typing import TYPE_CHECKING, Self, cast
 
 import pytest
 
-from pytest_k8sha.clusters.kube.forward import LANES
+from pytest_k8sha.clusters.kube.streaming.forward import LANES
 from pytest_k8sha.core import clock
-from pytest_k8sha.rules.tenancy.network import new_pods
-from pytest_k8sha.rules.tenancy.network.agnhost import Lane
-from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
+from pytest_k8sha.rules.tenancy.network.probing.agnhost import Lane
+from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
     Ask,
     Expected,
     Listener,
@@ -21,15 +20,16 @@ from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
     Promise,
     cells,
 )
-from pytest_k8sha.rules.tenancy.network.convergence import probe_timeout_after, settle
+from pytest_k8sha.suites.tenancy.network_isolation import new_pods
+from pytest_k8sha.suites.tenancy.network_isolation.convergence import probe_timeout_after, settle
 from tests.unit.network_worlds import OTHER, WEB
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.rules.tenancy.network.agnhost import Agent
-    from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Cell
-    from pytest_k8sha.rules.tenancy.network.dial import ConnectivityProber
+    from pytest_k8sha.rules.tenancy.network.probing.agnhost import Agent
+    from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import Cell
+    from pytest_k8sha.rules.tenancy.network.probing.dial import ConnectivityProber
 
 WAY = cells([OTHER], [Listener(WEB, (("TCP", 8080),))])[0]
 DOOR = cells([OTHER], [Listener(WEB, (("TCP", 10250),), ask=Ask.HTTP)])[0]

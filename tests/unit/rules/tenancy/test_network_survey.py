@@ -17,8 +17,8 @@ from pytest_k8sha.clusters.spec import from_options
 from pytest_k8sha.core.model import Impact, Run
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.tenancy.network.survey import METADATA, metadata_service
-from pytest_k8sha.suites.tenancy import network
+from pytest_k8sha.suites.tenancy.network_isolation import network
+from pytest_k8sha.suites.tenancy.network_isolation.survey import METADATA, metadata_service
 from tests.unit.network_worlds import CACHE, WEB
 from tests.unit.rules.tenancy.test_network_reading import surveyed
 

@@ -6,7 +6,9 @@ import pytest
 
 from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.rules.tenancy.network.admin import AdminPolicy
-from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
+from pytest_k8sha.rules.tenancy.network.endpoints import Address, Pod, Service, ServicePort
+from pytest_k8sha.rules.tenancy.network.evaluate import Evaluator
+from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
     EVERY_ROUTE,
     Expected,
     Listener,
@@ -18,9 +20,7 @@ from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
     expect,
     suspects,
 )
-from pytest_k8sha.rules.tenancy.network.endpoints import Address, Pod, Service, ServicePort
-from pytest_k8sha.rules.tenancy.network.evaluate import Evaluator
-from pytest_k8sha.suites.tenancy.network import names_of_others
+from pytest_k8sha.suites.tenancy.network_isolation.network import names_of_others
 from tests.unit.network_worlds import CACHE, DENY, NODE1, NODE2, OTHER, OUTSIDE, SYSTEM, WEB, policy
 
 NODES = (NODE1, NODE2)

@@ -7,8 +7,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.rules.tenancy.network import timing
-from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
+from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
     Expected,
     Listener,
     Outcome,
@@ -16,9 +15,10 @@ from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
     Table,
     cells,
 )
-from pytest_k8sha.rules.tenancy.network.convergence import Enforced
-from pytest_k8sha.rules.tenancy.network.survey import Rules
-from pytest_k8sha.rules.tenancy.network.timing import PolicyTiming, decisive_connection
+from pytest_k8sha.suites.tenancy.network_isolation import timing
+from pytest_k8sha.suites.tenancy.network_isolation.convergence import Enforced
+from pytest_k8sha.suites.tenancy.network_isolation.survey import Rules
+from pytest_k8sha.suites.tenancy.network_isolation.timing import PolicyTiming, decisive_connection
 from tests.unit.network_worlds import CACHE, DENY, NODE1, NODE2, OTHER, WEB, policy
 
 NODES = [NODE1, NODE2]

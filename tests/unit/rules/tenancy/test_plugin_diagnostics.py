@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.kube.list_cache import Snapshot
+from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.safety.redact import Redactor
-from pytest_k8sha.plugin.pytest_reports import report_teardown
-from pytest_k8sha.rules.tenancy import object_summary
-from pytest_k8sha.rules.tenancy.diagnostics import LIMIT, Diagnosis, collect
+from pytest_k8sha.plugin.output.pytest_reports import report_teardown
+from pytest_k8sha.rules.tenancy.failure_state import object_summary
+from pytest_k8sha.rules.tenancy.failure_state.diagnostics import LIMIT, Diagnosis, collect
 
 
 def test_bounded() -> None:

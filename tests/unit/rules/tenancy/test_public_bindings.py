@@ -11,11 +11,12 @@ import yaml
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.lint import objects, tenancy_rules
-from pytest_k8sha.rules.lint.files import Text
+from pytest_k8sha.rules.lint.manifest_rules import tenancy_rules
 from pytest_k8sha.rules.lint.manifest_set import ManifestSet
-from pytest_k8sha.rules.tenancy import grants
-from pytest_k8sha.suites.tenancy import public_bindings
+from pytest_k8sha.rules.lint.sources import objects
+from pytest_k8sha.rules.lint.sources.files import Text
+from pytest_k8sha.rules.tenancy.permissions import grants
+from pytest_k8sha.suites.tenancy.rbac import public_bindings
 from tests.unit.uncached import uncached
 
 Object = dict[str, Any]

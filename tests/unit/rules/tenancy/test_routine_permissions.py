@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.tenancy.access_types import Pair
-from pytest_k8sha.rules.tenancy.routine_permissions import are_routine
+from pytest_k8sha.rules.tenancy.permissions.access_types import Pair
+from pytest_k8sha.suites.tenancy.rbac.routine_permissions import are_routine
 
 AGENT = [ObjectRef("ClusterRoleBinding", "logs"), ObjectRef("ServiceAccount", "agent", "logs")]
 READ_PODS = Pair("list", "", "pods")

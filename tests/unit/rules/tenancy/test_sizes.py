@@ -12,14 +12,16 @@ import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from pytest_k8sha.clusters.kube.quantity import format_quantity, parse
 from pytest_k8sha.clusters.spec import Expectations, TenantOrder
 from pytest_k8sha.core.errors import ApiError, UsageError
+from pytest_k8sha.core.kubernetes import quota_scopes
+from pytest_k8sha.core.kubernetes.quantity import format_quantity, parse
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.tenancy import pod_variants, quota_scopes, resource_limits
+from pytest_k8sha.rules.tenancy import pod_variants
+from pytest_k8sha.rules.tenancy.resource_usage import resource_limits
 from pytest_k8sha.rules.tenancy.tenant import Tenant
-from pytest_k8sha.suites.tenancy import limits, quota
+from pytest_k8sha.suites.tenancy.fair_share import limits, quota
 from tests.unit.uncached import uncached
 
 

@@ -7,15 +7,16 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.rules.tenancy import grants, namespace_owners, rbac_public
-from pytest_k8sha.rules.tenancy.access import Pair
 from pytest_k8sha.rules.tenancy.admission_rules import AdmissionRule
-from pytest_k8sha.rules.tenancy.network.connectivity_matrix import holds
+from pytest_k8sha.rules.tenancy.discovery import namespace_owners
 from pytest_k8sha.rules.tenancy.network.endpoints import Namespace
+from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import holds
 from pytest_k8sha.rules.tenancy.network.reachability import Reachability, TenantPods
 from pytest_k8sha.rules.tenancy.network.rules import Rules
 from pytest_k8sha.rules.tenancy.network.tenant_connections import TenantConnections
 from pytest_k8sha.rules.tenancy.network.unevaluated import Unevaluated
+from pytest_k8sha.rules.tenancy.permissions import grants, rbac_public
+from pytest_k8sha.rules.tenancy.permissions.access import Pair
 
 ADD_ONS = """argocd flux-system ingress-nginx traefik monitoring logging velero external-secrets external-dns
 minio capsule-system hnc-system vault keda knative-serving istio-ingress cattle-system fleet-local calico-apiserver
@@ -69,4 +70,4 @@ def test_unevaluated_policies_are_listed_for_the_given_tenants() -> None:
 
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")
 def test_holds_keeps_its_earlier_module() -> None:
-    assert earlier("suites.tenancy.network", "holds") is holds
+    assert earlier("suites.tenancy.network_isolation.network", "holds") is holds

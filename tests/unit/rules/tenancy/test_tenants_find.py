@@ -19,9 +19,15 @@ from pytest_k8sha.clusters.spec import TenantOrder
 from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.core.model import LABEL_RUN, Impact, Run
 from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
-from pytest_k8sha.rules.tenancy import mapping, unmapped
-from pytest_k8sha.rules.tenancy.bound_personas import persona_role
-from pytest_k8sha.rules.tenancy.proposal import Missed, Proposal, ProposedTenant, as_yaml, propose
+from pytest_k8sha.rules.tenancy.discovery import mapping, unmapped
+from pytest_k8sha.rules.tenancy.discovery.bound_personas import persona_role
+from pytest_k8sha.rules.tenancy.discovery.proposal import (
+    Missed,
+    Proposal,
+    ProposedTenant,
+    as_yaml,
+    propose,
+)
 from tests.beside import served
 from tests.unit.tenant_objects import binding, capsule, hnc, namespace, rancher, rancher_binding
 

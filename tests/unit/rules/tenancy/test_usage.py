@@ -12,14 +12,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from pytest_k8sha.cli import schema
-from pytest_k8sha.cli.tenants import written
+from pytest_k8sha.cli.production.tenants import written
 from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.reports import load, make
-from pytest_k8sha.reports import usage as drawn
+from pytest_k8sha.reports.sections import usage as drawn
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.tenancy import prices, usage
-from pytest_k8sha.suites.tenancy.quota_usage import judge_usage
+from pytest_k8sha.rules.tenancy.resource_usage import prices, usage
+from pytest_k8sha.suites.tenancy.fair_share.quota_usage import judge_usage
 from tests.unit.report_sample import START
 from tests.unit.uncached import uncached
 

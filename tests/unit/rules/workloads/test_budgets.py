@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.rules.workloads import budgets
+from pytest_k8sha.rules.workloads.disruptions import budgets
 from tests import detection
 from tests.unit.workload_sample import (
     bad,

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from pytest_k8sha.rules.workloads import budgets, container_shutdown, references, spread
+from pytest_k8sha.rules.workloads import references
+from pytest_k8sha.rules.workloads.disruptions import budgets
 from pytest_k8sha.rules.workloads.model import ZONE
-from pytest_k8sha.rules.workloads.selector_targets import selectors
+from pytest_k8sha.rules.workloads.networking.selector_targets import selectors
+from pytest_k8sha.rules.workloads.pod_placement import spread
+from pytest_k8sha.rules.workloads.pod_specs import container_shutdown
 from tests.unit.workload_sample import bad, budget, inventory, nodes, pods, service, thing, workload
 
 REDUNDANCY_RULES = [

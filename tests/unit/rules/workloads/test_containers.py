@@ -12,7 +12,10 @@ from hypothesis import strategies as st
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads import budgets, containers, references, spread
+from pytest_k8sha.rules.workloads import references
+from pytest_k8sha.rules.workloads.disruptions import budgets
+from pytest_k8sha.rules.workloads.pod_placement import spread
+from pytest_k8sha.rules.workloads.pod_specs import containers
 from tests import detection
 from tests.unit.workload_sample import bad, inventory, service, thing, verdicts, workload
 

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from pytest_k8sha.clusters.kube.list_cache import Snapshot
+from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
 from pytest_k8sha.rules.workloads import inventory
 from pytest_k8sha.rules.workloads.model import Inventory, Workload
 

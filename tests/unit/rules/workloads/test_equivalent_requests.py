@@ -3,8 +3,8 @@
 import pytest
 
 from pytest_k8sha.disaster_recovery.multicluster.cluster_status import look
-from pytest_k8sha.rules.tenancy import usage
-from pytest_k8sha.rules.workloads import surge
+from pytest_k8sha.rules.tenancy.resource_usage import usage
+from pytest_k8sha.rules.workloads.disruptions import surge
 from pytest_k8sha.systems.karpenter.node_autoscalers import NodePool
 from tests.unit.disaster_recovery.multicluster.test_cluster_status import asked
 from tests.unit.rules.workloads.test_fixes import cluster as inventory_of

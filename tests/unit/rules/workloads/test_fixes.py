@@ -11,15 +11,11 @@ from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads import (
-    budgets,
-    container_probes,
-    container_shutdown,
-    references,
-    spread,
-    updates,
-)
+from pytest_k8sha.rules.workloads import references
+from pytest_k8sha.rules.workloads.disruptions import budgets, updates
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
+from pytest_k8sha.rules.workloads.pod_placement import spread
+from pytest_k8sha.rules.workloads.pod_specs import container_probes, container_shutdown
 from tests.unit.workload_sample import budget, nodes, pods, service, thing, workload
 
 Object = dict[str, Any]

@@ -7,9 +7,10 @@ import pytest
 from pytest_k8sha.core.errors import ApiError, Inconclusive
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.lint.containers import cluster_check
-from pytest_k8sha.rules.workloads import spread, updates
+from pytest_k8sha.rules.workloads.disruptions import updates
 from pytest_k8sha.rules.workloads.inventory import _Forbidden
 from pytest_k8sha.rules.workloads.model import HOST
+from pytest_k8sha.rules.workloads.pod_placement import spread
 from pytest_k8sha.rules.workloads.restarts.anti_affinity import AntiAffinity
 from tests.unit.rules.workloads.test_fixes import cluster, quota, web
 from tests.unit.rules.workloads.test_placement import (

@@ -9,7 +9,9 @@ import pytest
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.rules.workloads import budgets, references, spread, unmanaged_pods
+from pytest_k8sha.rules.workloads import references, unmanaged_pods
+from pytest_k8sha.rules.workloads.disruptions import budgets
+from pytest_k8sha.rules.workloads.pod_placement import spread
 from pytest_k8sha.rules.workloads.starting import unsettled
 from tests.unit.workload_sample import budget, inventory, pods, strangers, verdicts, workload
 

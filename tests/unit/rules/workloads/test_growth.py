@@ -10,16 +10,11 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.rules.workloads import (
-    budgets,
-    conflicts,
-    containers,
-    images,
-    references,
-    spread,
-    starting,
-)
+from pytest_k8sha.rules.workloads import conflicts, references, starting
+from pytest_k8sha.rules.workloads.disruptions import budgets
 from pytest_k8sha.rules.workloads.model import Inventory, Workload
+from pytest_k8sha.rules.workloads.pod_placement import spread
+from pytest_k8sha.rules.workloads.pod_specs import containers, images
 
 RULES: dict[str, Callable[[Inventory], Iterable[Any]]] = {
     "new workloads": starting.unsettled,

@@ -6,10 +6,10 @@ from datetime import UTC, datetime
 
 import pytest
 
-from pytest_k8sha.clusters.kube.objects import group_of
-from pytest_k8sha.clusters.kube.summaries import summarize
+from pytest_k8sha.clusters.kube.listing.summaries import summarize
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.reports.problems import joining, problems
 from pytest_k8sha.reports.problems.cause_table import cause_table
 from pytest_k8sha.reports.problems.model import Consequence

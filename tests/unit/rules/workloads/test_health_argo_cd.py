@@ -10,9 +10,9 @@ from datetime import UTC, datetime
 import pytest
 import yaml
 
-from pytest_k8sha.clusters.kube.objects import group_of
-from pytest_k8sha.clusters.kube.summaries import summarize
+from pytest_k8sha.clusters.kube.listing.summaries import summarize
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
+from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.rules.workloads.health import findings, unknown_status
 from pytest_k8sha.rules.workloads.health.state import ClusterState, moment_of
 from tests import third_party

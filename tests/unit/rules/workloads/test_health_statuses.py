@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from pytest_k8sha.clusters.kube.summaries import summarize
+from pytest_k8sha.clusters.kube.listing.summaries import summarize
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads import stateful_sets
 from pytest_k8sha.rules.workloads.health import polarity

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.rules.workloads.images import waiting
+from pytest_k8sha.rules.workloads.pod_specs.images import waiting
 from tests.unit.workload_sample import bad, inventory, pods, strangers, verdicts, workload
 
 

@@ -11,8 +11,8 @@ from ci.generators import systems
 from pytest_k8sha.core.errors import ApiError, NotEvaluated
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.rules.workloads import ingresses
-from pytest_k8sha.rules.workloads.ingresses import Controllers
+from pytest_k8sha.rules.workloads.networking import ingresses
+from pytest_k8sha.rules.workloads.networking.ingresses import Controllers
 from pytest_k8sha.systems.ingress_nginx.ingress_controllers import Nginx
 from pytest_k8sha.systems.traefik.ingress_controllers import MIDDLEWARES
 from tests import detection

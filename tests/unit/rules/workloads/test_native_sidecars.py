@@ -3,7 +3,8 @@
 import pytest
 
 from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim, _is_scratch
-from pytest_k8sha.rules.workloads import container_probes, state
+from pytest_k8sha.rules.workloads import state
+from pytest_k8sha.rules.workloads.pod_specs import container_probes
 from tests.unit.workload_sample import bad, inventory, service, thing, workload
 
 DATA = {"name": "data", "persistentVolumeClaim": {"claimName": "web"}}

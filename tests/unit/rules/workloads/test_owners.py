@@ -11,21 +11,17 @@ import yaml
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pytest_k8sha.clusters.kube.label_index import LabelIndex, SelectorIndex
-from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.core.kubernetes.label_index import LabelIndex, SelectorIndex
+from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.rules.lint import files
 from pytest_k8sha.rules.lint.linter import lint
-from pytest_k8sha.rules.workloads import (
-    budgets,
-    conflicts,
-    containers,
-    owners,
-    references,
-    scale_down,
-    spread,
-)
+from pytest_k8sha.rules.lint.sources import files
+from pytest_k8sha.rules.workloads import conflicts, owners, references
+from pytest_k8sha.rules.workloads.disruptions import budgets
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
+from pytest_k8sha.rules.workloads.pod_placement import spread
+from pytest_k8sha.rules.workloads.pod_specs import containers
+from pytest_k8sha.rules.workloads.scaling import scale_down
 from tests.unit.workload_sample import (
     bad,
     budget,

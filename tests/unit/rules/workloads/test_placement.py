@@ -12,8 +12,9 @@ from ci.generators import systems
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.rules.workloads import node_autoscalers, node_lifecycle, spread
+from pytest_k8sha.rules.workloads.cluster_nodes import node_autoscalers, node_lifecycle
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
+from pytest_k8sha.rules.workloads.pod_placement import spread
 from pytest_k8sha.systems.cluster_autoscaler import node_autoscalers as cluster_autoscaler
 from pytest_k8sha.systems.karpenter import launches
 from pytest_k8sha.systems.karpenter import node_autoscalers as karpenter

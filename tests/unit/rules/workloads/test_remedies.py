@@ -6,9 +6,11 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.rules.workloads import budgets, references, spread, updates
+from pytest_k8sha.rules.workloads import references
+from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import NodeAutoscalers
+from pytest_k8sha.rules.workloads.disruptions import budgets, updates
 from pytest_k8sha.rules.workloads.model import HOST, ZONE
-from pytest_k8sha.rules.workloads.node_autoscalers import NodeAutoscalers
+from pytest_k8sha.rules.workloads.pod_placement import spread
 from tests.unit.rules.workloads.test_fixes import cluster, quota, web
 from tests.unit.rules.workloads.test_placement import codes, having, node_pool
 from tests.unit.rules.workloads.test_restarts import Setup, container, node, obj, owned_by

@@ -13,18 +13,20 @@ import yaml
 from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.clusters.kube.patches import merge
 from pytest_k8sha.core.errors import ApiError, Inconclusive
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.rules.workloads import owners, pod_quotas, pod_resources
+from pytest_k8sha.core.kubernetes import pod_resources
+from pytest_k8sha.core.kubernetes.patches import merge
+from pytest_k8sha.rules.workloads import owners
+from pytest_k8sha.rules.workloads.admission import pod_quotas
+from pytest_k8sha.rules.workloads.admission.webhooks import Hook
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
-from pytest_k8sha.rules.workloads.pod_references import references
+from pytest_k8sha.rules.workloads.pod_specs.pod_references import references
 from pytest_k8sha.rules.workloads.restarts import next_pods, registries, required_objects
 from pytest_k8sha.rules.workloads.restarts.admission import ENFORCE, Admission
 from pytest_k8sha.rules.workloads.restarts.cold_start import ColdStart
 from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
 from pytest_k8sha.rules.workloads.restarts.placement import Placement
-from pytest_k8sha.rules.workloads.webhooks import Hook
 from tests import image_registry
 
 Json = dict[str, Any]

@@ -8,7 +8,7 @@ import pytest
 
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.rules.workloads import scale_down
+from pytest_k8sha.rules.workloads.scaling import scale_down
 from tests.unit.workload_sample import inventory, thing
 
 

@@ -11,8 +11,9 @@ import pytest
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads import replacements, spread, updates
+from pytest_k8sha.rules.workloads.disruptions import updates
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
+from pytest_k8sha.rules.workloads.pod_placement import replacements, spread
 from pytest_k8sha.rules.workloads.scheduler import search
 from pytest_k8sha.rules.workloads.scheduler.topology import Topology
 from tests.unit.rules.workloads.test_fixes import cluster, fixes, web

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pytest_k8sha.rules.workloads.model import Inventory, Workload
-from pytest_k8sha.rules.workloads.selector_targets import selectors
+from pytest_k8sha.rules.workloads.networking.selector_targets import selectors
 from tests.detection import codes
 from tests.integration.whatif.helpers import source_objects as objects
 

@@ -8,8 +8,8 @@ import pytest
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads import spread
 from pytest_k8sha.rules.workloads.model import CONTROL_PLANE, HOST, ZONE
+from pytest_k8sha.rules.workloads.pod_placement import spread
 from tests.unit.workload_sample import (
     bad,
     budget,

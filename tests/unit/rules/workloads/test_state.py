@@ -7,16 +7,11 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.rules.workloads import (
-    autoscalers,
-    budgets,
-    container_probes,
-    container_shutdown,
-    references,
-    spread,
-    state,
-    updates,
-)
+from pytest_k8sha.rules.workloads import references, state
+from pytest_k8sha.rules.workloads.disruptions import budgets, updates
+from pytest_k8sha.rules.workloads.pod_placement import spread
+from pytest_k8sha.rules.workloads.pod_specs import container_probes, container_shutdown
+from pytest_k8sha.rules.workloads.scaling import autoscalers
 from pytest_k8sha.rules.workloads.workload import Workload
 from tests.unit.rules.workloads.test_fixes import cluster, fixes, web
 from tests.unit.workload_sample import bad, budget, inventory, service, thing, workload

@@ -9,7 +9,7 @@ import pytest
 
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.rules.workloads.webhooks import Hook, judged, read
+from pytest_k8sha.rules.workloads.admission.webhooks import Hook, judged, read
 from tests.unit.workload_sample import pods, service, workload
 
 WEB = workload()

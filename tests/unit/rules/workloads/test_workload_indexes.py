@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 

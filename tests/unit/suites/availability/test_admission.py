@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 from pytest_k8sha.clusters.kube.discovery import Kind
-from pytest_k8sha.faults.probes.apicalls import filled
+from pytest_k8sha.faults.probes.clients.apicalls import filled
 from pytest_k8sha.faults.probes.target import NONCE
-from pytest_k8sha.rules.workloads.webhooks import Hook
-from pytest_k8sha.suites.availability.admission import Write, requests_to, write_for
+from pytest_k8sha.rules.workloads.admission.webhooks import Hook
+from pytest_k8sha.suites.availability.control_plane.admission import Write, requests_to, write_for
 from tests.unit.workload_sample import pods, service, thing, workload
 
 ALL = frozenset({"list", "patch", "create"})

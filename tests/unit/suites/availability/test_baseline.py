@@ -15,13 +15,13 @@ from pytest_k8sha.faults.probes.availability import Probe, availability
 from pytest_k8sha.faults.probes.sample import Outcome, Sample
 from pytest_k8sha.faults.probes.traffic import Traffic, target
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads import service_frontends
-from pytest_k8sha.suites.availability import baseline
+from pytest_k8sha.rules.workloads.networking import service_frontends
+from pytest_k8sha.suites.availability.disruptions import baseline
 from tests.unit.workload_sample import inventory, service, workload
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.model import Inventory
-    from pytest_k8sha.rules.workloads.service_frontends import ServiceFrontend
+    from pytest_k8sha.rules.workloads.networking.service_frontends import ServiceFrontend
 
 THRESHOLD = traffic_thresholds.DEFAULTS["calm"]
 CLUSTER: Any = SimpleNamespace()

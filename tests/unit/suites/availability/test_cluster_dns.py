@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.faults.probes.protocols import Address
+from pytest_k8sha.faults.probes.clients.protocols import Address
 from pytest_k8sha.faults.probes.target import Target
 
 

@@ -9,9 +9,9 @@ import pytest
 
 from pytest_k8sha.core.errors import TransportError
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.faults.probes import control_plane
+from pytest_k8sha.faults.probes.cluster_health import control_plane
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability import encryption_and_audit
+from pytest_k8sha.suites.availability.control_plane import encryption_and_audit
 
 
 class Store:

@@ -11,7 +11,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability import eviction
+from pytest_k8sha.suites.availability.disruptions import eviction
 from tests import detection
 from tests.unit.workload_sample import inventory, pods, workload
 

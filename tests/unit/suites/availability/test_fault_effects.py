@@ -18,22 +18,25 @@ from pytest_k8sha.faults.chaos.engine import Target as Hit
 from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
 from pytest_k8sha.faults.chaos.spec import order
 from pytest_k8sha.faults.probes import traffic_thresholds
+from pytest_k8sha.faults.probes.cluster_health.state_recorder import (
+    ClusterState,
+    PodState,
+    StateRecorder,
+)
 from pytest_k8sha.faults.probes.sample import Outcome, Sample
-from pytest_k8sha.faults.probes.state_recorder import ClusterState, PodState, StateRecorder
 from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.faults.probes.traffic import Traffic
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads.service_frontends import ServiceFrontend
-from pytest_k8sha.suites.availability import (
-    cluster_dns,
+from pytest_k8sha.rules.workloads.networking.service_frontends import ServiceFrontend
+from pytest_k8sha.suites.availability.disruptions import (
     draining,
     node_loss,
     pod_loss,
     replica_loss,
     scaling,
-    sessions,
     zones,
 )
+from pytest_k8sha.suites.availability.networking import cluster_dns, sessions
 from tests import detection
 from tests.unit.workload_sample import inventory, nodes, pods, service, thing, workload
 

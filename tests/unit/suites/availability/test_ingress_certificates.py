@@ -16,13 +16,16 @@ import pytest
 from cryptography import x509
 
 from pytest_k8sha.clusters.providers.local.certs import Authority, write
-from pytest_k8sha.core import api_only
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.faults.probes.tls_handshake import Certificate
-from pytest_k8sha.suites.availability import ingress_certificates
-from pytest_k8sha.suites.availability.ingress_certificates import CertificateSources, TlsHost
+from pytest_k8sha.core.network import api_only
+from pytest_k8sha.faults.probes.clients.tls_handshake import Certificate
+from pytest_k8sha.suites.availability.networking import ingress_certificates
+from pytest_k8sha.suites.availability.networking.ingress_certificates import (
+    CertificateSources,
+    TlsHost,
+)
 from tests.unit.workload_sample import thing
 
 NOW = datetime(2026, 3, 1, tzinfo=UTC)

@@ -13,8 +13,8 @@ from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.chaos.engine import Plan, Target
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability import leader_election
-from pytest_k8sha.suites.availability.leader_election import LeaderChange
+from pytest_k8sha.suites.availability.control_plane import leader_election
+from pytest_k8sha.suites.availability.control_plane.leader_election import LeaderChange
 from tests import detection
 
 if TYPE_CHECKING:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability.leader_election import judge_flags
+from pytest_k8sha.suites.availability.control_plane.leader_election import judge_flags
 
 
 def test_one_scheduler_of_three_without_leader_election() -> None:

@@ -12,14 +12,14 @@ import pytest
 from pytest_k8sha.core.errors import WaitTimeout
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.chaos.experiment import NotRecovered
-from pytest_k8sha.faults.probes import ledger as ledgers
 from pytest_k8sha.faults.probes.availability import availability
+from pytest_k8sha.faults.probes.data_loss import ledger as ledgers
+from pytest_k8sha.faults.probes.data_loss.writes import Attempt
 from pytest_k8sha.faults.probes.outage import Fault, Outage
 from pytest_k8sha.faults.probes.sample import Outcome, Sample
-from pytest_k8sha.faults.probes.writes import Attempt
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability import control_plane_loss, loss_measurement
-from pytest_k8sha.suites.availability.loss_measurement import LossMeasurement
+from pytest_k8sha.suites.availability.control_plane import control_plane_loss, loss_measurement
+from pytest_k8sha.suites.availability.control_plane.loss_measurement import LossMeasurement
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

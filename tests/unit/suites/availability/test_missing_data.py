@@ -12,12 +12,12 @@ from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Target
 from pytest_k8sha.faults.chaos.experiment import Experiment
 from pytest_k8sha.faults.chaos.spec import order
-from pytest_k8sha.faults.probes import state_recorder
-from pytest_k8sha.faults.probes.state_recorder import ClusterState, PodState
+from pytest_k8sha.faults.probes.cluster_health import state_recorder
+from pytest_k8sha.faults.probes.cluster_health.state_recorder import ClusterState, PodState
 from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads.model import Inventory
-from pytest_k8sha.suites.availability import pod_loss
+from pytest_k8sha.suites.availability.disruptions import pod_loss
 from tests.unit.workload_sample import pods, workload
 
 

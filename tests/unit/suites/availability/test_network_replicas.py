@@ -11,12 +11,12 @@ import pytest
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.tenancy.network import changes
-from pytest_k8sha.rules.tenancy.network.agnhost import Lane
-from pytest_k8sha.rules.tenancy.network.changes import ADDRESSES, ENFORCED, LIFTED, Step
-from pytest_k8sha.rules.workloads.network_components import NetworkComponent, Replicas
-from pytest_k8sha.suites.availability.network_replica_loss import judge_steps
-from pytest_k8sha.suites.availability.network_replicas import evaluate
+from pytest_k8sha.rules.tenancy.network.probing import changes
+from pytest_k8sha.rules.tenancy.network.probing.agnhost import Lane
+from pytest_k8sha.rules.tenancy.network.probing.changes import ADDRESSES, ENFORCED, LIFTED, Step
+from pytest_k8sha.rules.workloads.networking.network_components import NetworkComponent, Replicas
+from pytest_k8sha.suites.availability.networking.network_replica_loss import judge_steps
+from pytest_k8sha.suites.availability.networking.network_replicas import evaluate
 from pytest_k8sha.systems.cilium.flow_relays import HUBBLE_RELAY
 from pytest_k8sha.systems.cilium.network_components import OPERATOR
 

@@ -7,9 +7,16 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.faults.probes.failure_domains import choose, choose_zone
-from pytest_k8sha.faults.probes.transition import UNREACHABLE, ObservedTransition, toleration
-from pytest_k8sha.suites.availability.pod_rescheduling import incomplete_workloads, watched
+from pytest_k8sha.faults.probes.cluster_health.failure_domains import choose, choose_zone
+from pytest_k8sha.faults.probes.cluster_health.transition import (
+    UNREACHABLE,
+    ObservedTransition,
+    toleration,
+)
+from pytest_k8sha.suites.availability.disruptions.pod_rescheduling import (
+    incomplete_workloads,
+    watched,
+)
 from tests.unit.workload_sample import inventory, nodes, pods, workload
 
 HERE = {"key": UNREACHABLE, "operator": "Exists", "effect": "NoExecute"}

@@ -12,7 +12,7 @@ from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.probes import traffic_thresholds
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability import node_network_agents
+from pytest_k8sha.suites.availability.networking import node_network_agents
 
 ELSEWHERE, FROM_HERE = (
     "connections of pods elsewhere to node a",

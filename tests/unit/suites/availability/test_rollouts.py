@@ -9,16 +9,16 @@ from typing import Any, Self
 
 import pytest
 
-from pytest_k8sha.clusters.undo_names import IMAGES
+from pytest_k8sha.clusters.cleanup.undo_names import IMAGES
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.faults.probes import state_recorder
-from pytest_k8sha.faults.probes.state_recorder import ClusterState, PodState
+from pytest_k8sha.faults.probes.cluster_health import state_recorder
+from pytest_k8sha.faults.probes.cluster_health.state_recorder import ClusterState, PodState
 from pytest_k8sha.faults.probes.traffic import Traffic
 from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability import rolling_update, rollouts
+from pytest_k8sha.suites.availability.disruptions import rolling_update, rollouts
 from pytest_k8sha.suites.undo_handlers import WAYS
 from tests.unit.workload_sample import inventory, service, workload
 

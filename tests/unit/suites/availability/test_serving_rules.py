@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.kube.execute import Executed
+from pytest_k8sha.clusters.kube.streaming.execute import Executed
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, TransportError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.journal import Journal, read
@@ -19,29 +19,28 @@ from pytest_k8sha.faults.chaos.engine import Target as Hit
 from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
 from pytest_k8sha.faults.chaos.spec import Pods
 from pytest_k8sha.faults.probes import traffic_thresholds
-from pytest_k8sha.faults.probes.failure_domains import Place
-from pytest_k8sha.faults.probes.state_recorder import ClusterState, PodState
+from pytest_k8sha.faults.probes.cluster_health.failure_domains import Place
+from pytest_k8sha.faults.probes.cluster_health.state_recorder import ClusterState, PodState
+from pytest_k8sha.faults.probes.cluster_health.transition import ObservedTransition
 from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.faults.probes.traffic import Traffic
-from pytest_k8sha.faults.probes.transition import ObservedTransition
-from pytest_k8sha.reports.timeline import Timeline
+from pytest_k8sha.reports.sections.timeline import Timeline
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads import service_frontends
 from pytest_k8sha.rules.workloads.model import CONTROL_PLANE, Workload
-from pytest_k8sha.rules.workloads.service_frontends import ServiceFrontend
-from pytest_k8sha.suites.availability import (
+from pytest_k8sha.rules.workloads.networking import service_frontends
+from pytest_k8sha.rules.workloads.networking.service_frontends import ServiceFrontend
+from pytest_k8sha.suites.availability.disruptions import (
     baseline,
-    data_persistence,
     draining,
-    ingress_controllers,
     node_loss,
     pod_loss,
     replica_loss,
     rolling_update,
     scaling,
-    sessions,
     zones,
 )
+from pytest_k8sha.suites.availability.networking import ingress_controllers, sessions
+from pytest_k8sha.suites.availability.stateful import data_persistence
 from tests import detection
 from tests.unit.workload_sample import inventory, nodes, pods, service, thing, workload
 

@@ -13,7 +13,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads.resource_checks import Problem
-from pytest_k8sha.suites.availability import storage
+from pytest_k8sha.suites.availability.stateful import storage
 from pytest_k8sha.systems.longhorn import checks as longhorn
 from pytest_k8sha.systems.minio import checks as minio
 from pytest_k8sha.systems.rook import checks as rook

@@ -9,10 +9,14 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.faults.probes import volume_store
-from pytest_k8sha.faults.probes.writes import Record
+from pytest_k8sha.faults.probes.data_loss import volume_store
+from pytest_k8sha.faults.probes.data_loss.writes import Record
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability.volume_node_loss import can_mount, describe_steps, lose_node
+from pytest_k8sha.suites.availability.stateful.volume_node_loss import (
+    can_mount,
+    describe_steps,
+    lose_node,
+)
 
 
 def test_a_line_that_a_power_loss_cut_off_is_not_a_record() -> None:

@@ -10,7 +10,7 @@ from pydantic import ValidationError
 from pytest_k8sha import Judge
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.multicluster.api_balancers import BalancerPlan
-from pytest_k8sha.suites.availability.virtual_address import (
+from pytest_k8sha.suites.availability.control_plane.virtual_address import (
     BalancerHosts,
     Reading,
     judge_holders,

@@ -11,8 +11,8 @@ from pytest_k8sha.clusters.capabilities import Capabilities
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.multicluster.federation import ServicePlan
+from pytest_k8sha.faults.probes.clients.protocols import Result
 from pytest_k8sha.faults.probes.one_shot import Replies, Reply
-from pytest_k8sha.faults.probes.protocols import Result
 from pytest_k8sha.faults.probes.sample import Outcome
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.failover import service_reachability

@@ -15,17 +15,14 @@ from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy import impersonation
-from pytest_k8sha.rules.tenancy.access import Pair, review_access
-from pytest_k8sha.rules.tenancy.authorizers import REVIEWS, RULES
+from pytest_k8sha.rules.tenancy.permissions.access import Pair, review_access
+from pytest_k8sha.rules.tenancy.permissions.authorizers import REVIEWS, RULES
 from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant, authorize
-from pytest_k8sha.suites.tenancy import (
-    access_matrix,
-    escalation,
-    forbidden_requests,
-    hijacking,
-    quota,
-)
+from pytest_k8sha.suites.tenancy import forbidden_requests
+from pytest_k8sha.suites.tenancy.fair_share import quota
 from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt
+from pytest_k8sha.suites.tenancy.rbac import access_matrix, escalation
+from pytest_k8sha.suites.tenancy.takeover import hijacking
 from tests import detection
 from tests.unit.uncached import uncached
 

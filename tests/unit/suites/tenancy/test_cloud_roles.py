@@ -6,10 +6,10 @@ import pytest
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.tenancy.access import Pair
+from pytest_k8sha.rules.tenancy.permissions.access import Pair
 from pytest_k8sha.rules.tenancy.tenant import Persona
-from pytest_k8sha.suites.tenancy import access_matrix
 from pytest_k8sha.suites.tenancy.forbidden_requests import cluster_list, forbid_all, forbid_rights
+from pytest_k8sha.suites.tenancy.rbac import access_matrix
 from tests.unit.suites.tenancy.test_access_matrix import Grant, powerless, server
 
 

@@ -9,12 +9,12 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.kube.list_cache import Snapshot
+from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.tenancy.access import Pair, review_access
-from pytest_k8sha.rules.tenancy.authorizers import REVIEWS, RULES
+from pytest_k8sha.rules.tenancy.permissions.access import Pair, review_access
+from pytest_k8sha.rules.tenancy.permissions.authorizers import REVIEWS, RULES
 from pytest_k8sha.rules.tenancy.tenant import Persona
 from pytest_k8sha.suites.tenancy.forbidden_requests import SENT, Attempt, computed_denial, forbid
 from tests.unit.suites.tenancy.test_access_matrix import EVERYWHERE, Grant, Server, _rule

@@ -12,11 +12,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated
+from pytest_k8sha.core.kubernetes import pod_resources
 from pytest_k8sha.rules.tenancy import escape_pods
-from pytest_k8sha.rules.workloads import pod_resources
-from pytest_k8sha.suites.tenancy import images, noise, placement, process_isolation
-from pytest_k8sha.suites.tenancy.noise import RequestSeries
-from pytest_k8sha.suites.tenancy.placement import Node, placement_attempts
+from pytest_k8sha.suites.tenancy.admission import placement
+from pytest_k8sha.suites.tenancy.admission.placement import Node, placement_attempts
+from pytest_k8sha.suites.tenancy.fair_share import noise
+from pytest_k8sha.suites.tenancy.fair_share.noise import RequestSeries
+from pytest_k8sha.suites.tenancy.pod_isolation import images, process_isolation
 
 SECONDS = st.floats(0, 60, allow_nan=False)
 

@@ -15,17 +15,9 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.tenant import Tenant
-from pytest_k8sha.suites.tenancy import (
-    admission_policies,
-    exemptions,
-    ingresses,
-    limits,
-    podsecurity,
-    quota,
-    quota_priorities,
-    services,
-    storage,
-)
+from pytest_k8sha.suites.tenancy.admission import admission_policies, exemptions, podsecurity
+from pytest_k8sha.suites.tenancy.fair_share import limits, quota, quota_priorities
+from pytest_k8sha.suites.tenancy.takeover import ingresses, services, storage
 from tests.unit.uncached import uncached
 
 EXPECTS = {"labels": {"cost-center": "4711"}, "domains": ["acme.example.com"]}

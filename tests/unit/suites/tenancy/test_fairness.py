@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy.network.policy import Selector
-from pytest_k8sha.suites.tenancy.exemptions import OTHER, exempting_changes, with_labels
-from pytest_k8sha.suites.tenancy.fairness import (
+from pytest_k8sha.suites.tenancy.admission.exemptions import OTHER, exempting_changes, with_labels
+from pytest_k8sha.suites.tenancy.fair_share.fairness import (
     FloodSamples,
     Levels,
     Sample,

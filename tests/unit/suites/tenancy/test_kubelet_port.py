@@ -4,7 +4,7 @@ import pytest
 
 from pytest_k8sha import Judge, Verdict
 from pytest_k8sha.core.errors import RequestError
-from pytest_k8sha.suites.tenancy import kubelet
+from pytest_k8sha.suites.tenancy.pod_isolation import kubelet
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,10 @@ from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.rules.tenancy.network import endpoints, policy
 from pytest_k8sha.rules.tenancy.network.policy_gaps import OUTSIDE
-from pytest_k8sha.suites.tenancy.tenant_object import _connections_with_outsiders, _generic_pod
+from pytest_k8sha.suites.tenancy.provisioning.tenant_object import (
+    _connections_with_outsiders,
+    _generic_pod,
+)
 
 NAMESPACES = {
     name: {"kubernetes.io/metadata.name": name} for name in ("acme", "other", "kube-system")

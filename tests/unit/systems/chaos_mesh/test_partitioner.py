@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.kube.execute import Executed
+from pytest_k8sha.clusters.kube.streaming.execute import Executed
 from pytest_k8sha.clusters.providers.base import Address
 from pytest_k8sha.core.errors import ApiError, Inconclusive
 from pytest_k8sha.faults.chaos.effects import reachability

@@ -15,9 +15,13 @@ from pytest_k8sha.clusters.providers.base import Listener
 from pytest_k8sha.core import durations
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.faults.probes.tls_handshake import Answer, Certificate
+from pytest_k8sha.faults.probes.clients.tls_handshake import Answer, Certificate
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability import certificates, control_plane_thresholds, etcd
+from pytest_k8sha.suites.availability.control_plane import (
+    certificates,
+    control_plane_thresholds,
+    etcd,
+)
 from pytest_k8sha.systems.etcd import member_checks
 from tests import detection
 

@@ -13,8 +13,8 @@ import pytest
 from pytest_k8sha.clusters.kube.etcd import EtcdAccess
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.drills.backups import Backups
 from pytest_k8sha.drills.spec import Restore, Snapshot
+from pytest_k8sha.drills.step_kinds.backups import Backups
 from pytest_k8sha.systems.etcd import datastore_backups
 from pytest_k8sha.systems.etcd.content import Difference
 from pytest_k8sha.systems.etcd.restore_result import ExaminedSnapshot

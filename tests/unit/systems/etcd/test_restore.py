@@ -29,12 +29,12 @@ from pytest_k8sha.core.errors import (
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.backup.plan import EtcdPlan, Objectives
 from pytest_k8sha.faults.chaos import lock
+from pytest_k8sha.faults.probes.data_loss.loss import Loss
+from pytest_k8sha.faults.probes.data_loss.writes import Attempt
+from pytest_k8sha.faults.probes.data_loss.writes import Outcome as Written
 from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.faults.probes.loss import Loss
 from pytest_k8sha.faults.probes.outage import Fault, Outage
 from pytest_k8sha.faults.probes.sample import Outcome, Sample
-from pytest_k8sha.faults.probes.writes import Attempt
-from pytest_k8sha.faults.probes.writes import Outcome as Written
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.systems.etcd import restore as drill
 from pytest_k8sha.systems.etcd import restore_checks as etcd

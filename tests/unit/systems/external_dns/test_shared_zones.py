@@ -6,8 +6,8 @@ import pytest
 import yaml
 
 from pytest_k8sha import Judge
-from pytest_k8sha.clusters.kube.objects import group_of
 from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.lint.containers.pods import Scope
 from pytest_k8sha.systems.external_dns import records

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.clusters.providers.local import ports
-from pytest_k8sha.core import http_request
+from pytest_k8sha.core.network import http_request
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
 from pytest_k8sha.disaster_recovery.failover.mechanisms.base import (

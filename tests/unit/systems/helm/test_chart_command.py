@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from pytest_k8sha.cli.run_request import RunRequest
+from pytest_k8sha.cli.checks.run_request import RunRequest
 from pytest_k8sha.core.errors import ProgramUnavailable, UsageError
 from pytest_k8sha.systems.helm.releases import downloads
 from pytest_k8sha.systems.helm.upgrades import case, chart_selection, command

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import FileProblems, UsageError
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.systems.helm.releases import downloads, values
 from pytest_k8sha.systems.helm.releases.configuration import Chart
 from pytest_k8sha.systems.helm.releases.sources import release_name, resolve

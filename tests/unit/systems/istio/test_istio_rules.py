@@ -10,9 +10,9 @@ import yaml
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.lint import files
 from pytest_k8sha.rules.lint.engine.shapes import Shape, from_openapi
 from pytest_k8sha.rules.lint.linter import lint
+from pytest_k8sha.rules.lint.sources import files
 from pytest_k8sha.systems.istio import SYSTEM, checks
 from pytest_k8sha.systems.istio.cluster_rules import scope_of
 from pytest_k8sha.systems.istio.mesh_objects import mesh_of

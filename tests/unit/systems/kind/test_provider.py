@@ -11,10 +11,10 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.clusters.cleanup.recover import recover
 from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.provisioner import ClusterProvisioner
-from pytest_k8sha.clusters.recover import recover
 from pytest_k8sha.clusters.run import RunFolder
 from pytest_k8sha.clusters.spec import from_options
 from pytest_k8sha.core.errors import EnvironmentFailure, StartFailed, UsageError
@@ -277,8 +277,8 @@ def test_what_a_failed_start_leaves_is_not_forgotten(
     assert [one.cluster for one in keeper.dismiss(folder)] == ([] if kept else ["east"])
     (fakes.state / "stuck").unlink()
     # As if this process were gone.
-    monkeypatch.setattr("pytest_k8sha.clusters.recover.is_running", lambda _: False)
-    monkeypatch.setattr("pytest_k8sha.clusters.run_recovery.is_running", lambda _: False)
+    monkeypatch.setattr("pytest_k8sha.clusters.cleanup.recover.is_running", lambda _: False)
+    monkeypatch.setattr("pytest_k8sha.clusters.cleanup.run_recovery.is_running", lambda _: False)
     assert not any(run.remains for run in recover(settings, registry, lambda _: None))
     assert fakes.containers == []
 

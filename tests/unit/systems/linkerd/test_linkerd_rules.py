@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha.clusters.kube.patches import merge
+from pytest_k8sha.core.kubernetes.patches import merge
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.lint import files
 from pytest_k8sha.rules.lint.linter import lint
+from pytest_k8sha.rules.lint.sources import files
 from pytest_k8sha.systems import linkerd
 from pytest_k8sha.systems.linkerd import checks
 from pytest_k8sha.systems.linkerd.policy_evaluation import CONTROLLER

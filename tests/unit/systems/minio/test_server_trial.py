@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha.clusters.kube.execute import Executed
-from pytest_k8sha.core import processes
-from pytest_k8sha.rules.workloads.pod_access import route_to, temporary_volume
+from pytest_k8sha.clusters.kube.streaming.execute import Executed
+from pytest_k8sha.core.runtime import processes
+from pytest_k8sha.rules.workloads.networking.pod_access import route_to, temporary_volume
 from pytest_k8sha.systems.minio import client
 from pytest_k8sha.systems.minio.bucket import Bucket
 from pytest_k8sha.systems.minio.discovery import api_port, server_container

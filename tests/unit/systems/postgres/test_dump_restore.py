@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.clusters.kube.execute import Executed
-from pytest_k8sha.core import processes
+from pytest_k8sha.clusters.kube.streaming.execute import Executed
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED
 from pytest_k8sha.disaster_recovery.backup.databases.scratch_pod import load_errors
 from pytest_k8sha.systems.postgres import scratch

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.clusters.kube.execute import Executed
-from pytest_k8sha.core import processes
+from pytest_k8sha.clusters.kube.streaming.execute import Executed
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.disaster_recovery.backup.databases.scratch_pod import load_errors
 from pytest_k8sha.systems.postgres import scratch
 from pytest_k8sha.systems.postgres.session import PostgresSession

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from pytest_k8sha.rules.lint import files, linter
+from pytest_k8sha.rules.lint import linter
+from pytest_k8sha.rules.lint.sources import files
 
 WORKLOAD = """
 apiVersion: apps/v1

@@ -13,11 +13,11 @@ from typing import Any, cast
 
 import pytest
 
-from pytest_k8sha.clusters import run_recovery
+from pytest_k8sha.clusters.cleanup import run_recovery
 from pytest_k8sha.clusters.kube.watch import Event
-from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import FileProblems, Inconclusive, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup import plan
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key

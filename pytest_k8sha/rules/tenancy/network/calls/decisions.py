@@ -8,7 +8,7 @@ from functools import cached_property
 from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import labels_of
+from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.rules.tenancy.network import evaluate, unevaluated
 from pytest_k8sha.rules.tenancy.network.addons import NETWORK_ADDONS
 from pytest_k8sha.rules.tenancy.network.calls.network import NO_ADDRESS, Endpoint

@@ -13,12 +13,12 @@ from pytest_k8sha.clusters.dependencies.graph import parts_of
 from pytest_k8sha.clusters.dependencies.routes import GATEWAY_API, ROUTE_KINDS, route_edges
 from pytest_k8sha.clusters.dependencies.services import Services
 from pytest_k8sha.clusters.dependencies.settings import disabled_prefixes
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.tenancy.network.calls.network import Endpoint
-from pytest_k8sha.rules.workloads import ingresses
-from pytest_k8sha.rules.workloads.unresolved_addresses import place_of
+from pytest_k8sha.rules.workloads.networking import ingresses
+from pytest_k8sha.rules.workloads.networking.unresolved_addresses import place_of
 from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:

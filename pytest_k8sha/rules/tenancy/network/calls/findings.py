@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.dependencies.graph import parts_of
-from pytest_k8sha.clusters.kube.selectors import text
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.selectors import text
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.tenancy.messages import listed
 from pytest_k8sha.rules.tenancy.network.calls import peers

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
-from pytest_k8sha.rules.workloads import pod_resources
+from pytest_k8sha.core.kubernetes import pod_resources
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.systems.helm.releases.pod_failures import PodFailure
 
 if TYPE_CHECKING:

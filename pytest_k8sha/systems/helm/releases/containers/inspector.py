@@ -5,7 +5,11 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import (
+from pytest_k8sha.clusters.verbs import container_logs
+from pytest_k8sha.clusters.verbs.failures import NEVER
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.objects import (
     annotations_of,
     is_being_deleted,
     is_serving,
@@ -13,10 +17,6 @@ from pytest_k8sha.clusters.kube.objects import (
     owner_of,
     value_at,
 )
-from pytest_k8sha.clusters.verbs import container_logs
-from pytest_k8sha.clusters.verbs.failures import NEVER
-from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.safety.secret_masks import Masks
 from pytest_k8sha.core.text import one_line
 from pytest_k8sha.systems.helm.releases import pod_failures

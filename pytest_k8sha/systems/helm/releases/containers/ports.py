@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING
 
 from websocket import WebSocketException
 
-from pytest_k8sha.clusters.kube.execute import execute
-from pytest_k8sha.clusters.kube.forward import ERRORS, Forward
-from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.clusters.kube.streaming.execute import execute
+from pytest_k8sha.clusters.kube.streaming.forward import ERRORS, Forward
 from pytest_k8sha.clusters.verbs.failures import NEVER
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.systems.helm.releases.containers.container import Container, port_number
 

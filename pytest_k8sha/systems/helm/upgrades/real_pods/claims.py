@@ -5,7 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import (
+from pytest_k8sha.core.errors import ApiError, NotEvaluated
+from pytest_k8sha.core.kubernetes.objects import (
     annotations_of,
     is_serving,
     labels_of,
@@ -13,10 +14,9 @@ from pytest_k8sha.clusters.kube.objects import (
     owner_of,
     value_at,
 )
-from pytest_k8sha.core.errors import ApiError, NotEvaluated
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.faults.probes.stores import READ_TIMEOUT, FileStore
-from pytest_k8sha.faults.probes.writes import Outcome, Record
+from pytest_k8sha.faults.probes.data_loss.stores import READ_TIMEOUT, FileStore
+from pytest_k8sha.faults.probes.data_loss.writes import Outcome, Record
 from pytest_k8sha.systems.helm.releases.objects import CLAIM
 from pytest_k8sha.systems.helm.upgrades.real_pods.observations import Reason
 from pytest_k8sha.whatif.change.manifests import Key

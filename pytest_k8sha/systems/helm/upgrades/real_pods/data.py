@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import K8shaError, NotEvaluated
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.faults.probes.ledger import Ledger
-from pytest_k8sha.faults.probes.writes import Outcome
+from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
+from pytest_k8sha.faults.probes.data_loss.writes import Outcome
 from pytest_k8sha.systems.helm.upgrades.real_pods import claims, databases
 from pytest_k8sha.systems.helm.upgrades.real_pods.observations import Data
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 from contextlib import closing
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.disaster_recovery.databases import operators
 from pytest_k8sha.disaster_recovery.databases.database import await_primary, database_ref
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
-from pytest_k8sha.faults.probes.stores import SqlRefused
+from pytest_k8sha.faults.probes.data_loss.stores import SqlRefused
 from pytest_k8sha.systems.helm.releases.objects import CLAIM
 from pytest_k8sha.systems.helm.upgrades.real_pods.claims import require_own_volume
 from pytest_k8sha.systems.helm.upgrades.real_pods.observations import Reason
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.disaster_recovery.databases.database import Database
-    from pytest_k8sha.faults.probes.writes import Record
+    from pytest_k8sha.faults.probes.data_loss.writes import Record
 
 _ELECTION = 60.0
 """Seconds for a database whose pods were replaced to have a primary again."""

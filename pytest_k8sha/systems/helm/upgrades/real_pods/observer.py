@@ -7,7 +7,7 @@ from contextlib import ExitStack
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import is_being_deleted
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted
 from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.systems.helm.upgrades.real_pods.data import DataTracker
 from pytest_k8sha.systems.helm.upgrades.real_pods.observations import Observation

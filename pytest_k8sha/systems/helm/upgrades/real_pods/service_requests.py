@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, is_serving, labels_of, value_at
-from pytest_k8sha.clusters.kube.selectors import covers
 from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.kubernetes.objects import annotations_of, is_serving, labels_of, value_at
+from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.faults.probes.target import Target
-from pytest_k8sha.rules.workloads.service_frontends import PATH
+from pytest_k8sha.rules.workloads.networking.service_frontends import PATH
 from pytest_k8sha.systems.helm.releases.containers.container import port_number
 
 if TYPE_CHECKING:

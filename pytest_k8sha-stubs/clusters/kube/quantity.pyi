@@ -1,0 +1,1 @@
+from pytest_k8sha.core.kubernetes.quantity import *

@@ -1,0 +1,1 @@
+from pytest_k8sha.faults.probes.data_loss.stores import *

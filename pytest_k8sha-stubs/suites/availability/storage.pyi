@@ -1,0 +1,1 @@
+from pytest_k8sha.suites.availability.stateful.storage import *

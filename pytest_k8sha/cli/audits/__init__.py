@@ -1,0 +1,4 @@
+"""The commands for continuity plans and signed evidence.
+
+Start with `evidence`.
+"""

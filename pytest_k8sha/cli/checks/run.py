@@ -1,0 +1,86 @@
+"""``k8sha run``: pytest as a child process on the suites, then a short summary."""
+
+from __future__ import annotations
+
+import sys
+from typing import Any
+
+import click
+
+from pytest_k8sha.cli import options
+from pytest_k8sha.cli.checks.check_selection import select
+from pytest_k8sha.cli.checks.run_request import RunRequest
+
+IMPACTS = ("observe", "rehearse", "exercise", "disrupt")
+_PYTEST_ARGS = "k8sha.pytest"
+
+
+class WithRest(click.Command):
+    """A command that stores the arguments after ``--`` in the context, under `_PYTEST_ARGS`."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        rest: list[str] = []
+        if "--" in args:
+            at = args.index("--")
+            args, rest = args[:at], args[at + 1 :]
+
+        ctx.meta[_PYTEST_ARGS] = rest
+        return super().parse_args(ctx, args)
+
+
+@click.command("run", cls=WithRest, options_metavar="[OPTIONS]")
+@click.argument("what", nargs=-1, metavar="[SUITE|CHECK|PATH]… [-- PYTEST ARGUMENTS]")
+@options.clusters
+@click.option("--suite", multiple=True, metavar="NAME[,NAME]", help="A bundled suite. Repeatable.")
+@click.option(
+    "--check", multiple=True, metavar="ID[,ID]", help="A check, such as TEN-ACC-004. Repeatable."
+)
+@click.option("--skip", multiple=True, metavar="ID[,ID]", help="A check to skip. Repeatable.")
+@options.teams
+@options.team_label
+@click.option(
+    "--impact",
+    type=click.Choice(IMPACTS),
+    help="The highest impact that a check may have; checks above it are not evaluated.",
+)
+@click.option(
+    "-n",
+    "workers",
+    metavar="N",
+    help="The number of pytest-xdist workers, or auto. By default, if xdist is installed, several clusters are"
+    " checked in parallel; 0 checks them sequentially.",
+)
+@click.option(
+    "--keep", is_flag=True, help="Keep the clusters after the run; `k8sha down NAME` deletes one."
+)
+@options.check_registry
+@options.api_only
+@options.results
+@options.debug
+def run(
+    what: tuple[str, ...],
+    *,
+    suite: tuple[str, ...],
+    check: tuple[str, ...],
+    skip: tuple[str, ...],
+    **values: Any,
+) -> None:
+    """Run the suites on a fleet and write the report.
+
+    Without arguments: every bundled suite on two local clusters, east (configured correctly) and west (misconfigured,
+    so that checks fail there). Clusters that `k8sha up` keeps are reused if name and options match.
+
+    \b
+    Exit code: 0 every evaluated check passed or its findings are accepted, 1 a check failed or was inconclusive, 2
+    usage, 3 environment, 5 no check was evaluated, 130 interrupted. --fail-on narrows what causes 1.
+    """
+    selection = select(
+        what, suites=options.split(suite), checks=options.split(check), skip=options.split(skip)
+    )
+    code, _ = RunRequest(**values).execute(selection, pytest_arguments())
+    sys.exit(code)
+
+
+def pytest_arguments() -> list[str]:
+    """Returns the arguments after ``--`` of a `WithRest` command."""
+    return list(click.get_current_context().meta[_PYTEST_ARGS])

@@ -1,0 +1,187 @@
+"""``k8sha whatif``: the checks of ``k8sha run`` that rehearse failures and changes on a copy."""
+
+from __future__ import annotations
+
+import re
+import sys
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from pytest_k8sha.cli import console, options
+from pytest_k8sha.cli.checks.check_selection import select
+from pytest_k8sha.cli.checks.run_request import RunRequest
+from pytest_k8sha.core.errors import UsageError, write_errors
+from pytest_k8sha.whatif.selection import WhatIf
+
+if TYPE_CHECKING:
+    from pytest_k8sha.cli.checks.run_outcome import RunOutcome
+
+MARKDOWN = "whatif.md"
+_MARKDOWN_ROWS = 400
+"""With 100 columns, this fits a comment on GitHub, which can have 65,536 characters."""
+_GROUP = re.compile(r"[a-z0-9.-]+")
+_MANIFESTS = click.Path(path_type=Path, exists=True)
+
+
+@click.command("whatif")
+@options.clusters
+@click.option(
+    "--snapshot",
+    type=click.Path(path_type=Path, exists=True, dir_okay=False),
+    help="A file that `k8sha snapshot` wrote, instead of a cluster.",
+)
+@click.option(
+    "--lose",
+    multiple=True,
+    metavar="SELECTOR",
+    help="Lose these nodes, such as zone=eu-1a. Repeatable.",
+)
+@click.option(
+    "--drain",
+    multiple=True,
+    metavar="SELECTOR",
+    help="Drain these nodes, such as pool=blue. Repeatable.",
+)
+@click.option(
+    "--change", type=_MANIFESTS, metavar="DIR", help="Apply these rendered manifests, with pruning."
+)
+@click.option(
+    "--base", type=_MANIFESTS, metavar="DIR", help="The rendered manifests before --change."
+)
+@click.option(
+    "--upgrade", metavar="VERSION", help="Check an upgrade to this minor version, such as 1.36."
+)
+@click.option(
+    "--dependencies",
+    multiple=True,
+    type=click.Path(path_type=Path, exists=True),
+    metavar="RUN",
+    help="The record of a fault search, or its folder, which says which calls are optional. Repeatable.",
+)
+@click.option("--skip", multiple=True, metavar="ID[,ID]", help="A check to skip. Repeatable.")
+@options.teams
+@options.team_label
+@options.check_registry
+@options.api_only
+@options.results
+@options.debug
+def whatif(
+    *,
+    cluster: tuple[str, ...],
+    fleet: Path | None,
+    snapshot: Path | None,
+    lose: tuple[str, ...],
+    drain: tuple[str, ...],
+    change: Path | None,
+    base: Path | None,
+    upgrade: str | None,
+    skip: tuple[str, ...],
+    dependencies: tuple[Path, ...] = (),
+    **values: Any,
+) -> None:
+    """Rehearse failures, changes and upgrades on a copy of a cluster. The cluster itself is only read.
+
+    By default: check that each workload would start again, lose every zone and every node in turn, drain all nodes as
+    an upgrade does, start the next pods of CronJobs and autoscalers, and say what recovery needs.
+    --lose, --drain, --change and --upgrade replace the default; each is rehearsed separately.
+
+    The file whatif.md in the --out folder has the answer for a pull request. The exit codes are those of `k8sha run`.
+    """
+    if snapshot and (cluster or fleet):
+        raise UsageError(
+            "--snapshot excludes --cluster and --fleet",
+            remedy="use --cluster NAME=twin,snapshot=FILE",
+        )
+
+    if not (snapshot or cluster or fleet):
+        remedy = "--cluster prod=context:NAME, --fleet FILE or --snapshot FILE"
+        raise UsageError("no cluster is specified", remedy=remedy)
+    if upgrade == "":
+        raise UsageError("--upgrade is empty", remedy="give a minor version, such as 1.36")
+
+    question = WhatIf(lose, drain, change, base, upgrade or "", dependencies)
+    question.validate()
+    if dependencies:
+        _validate_searches(dependencies, values["out"])
+
+    request = RunRequest(
+        cluster=(_cluster_option(snapshot, question),) if snapshot else cluster,
+        fleet=fleet,
+        impact="observe",
+        plugin_options=question.pytest_options,
+        **values,
+    )
+    with suppress(OSError):  # the run reports a folder that cannot be written
+        (request.out / MARKDOWN).unlink()
+
+    code, outcome = request.execute(
+        select(["availability"], checks=question.checks, skip=options.split(skip))
+    )
+    if outcome:
+        _write_markdown(outcome, request.out / MARKDOWN)
+        if change and not request.as_json:
+            console.say(f"for a pull request: {request.out / MARKDOWN}")
+
+    sys.exit(code)
+
+
+def _validate_searches(paths: tuple[Path, ...], out: Path) -> None:
+    """Raises `UsageError` for a record without a search, and for one that this run would replace."""
+    from pytest_k8sha.reports.dependencies import searched
+
+    for path in paths:
+        folder = path if path.is_dir() else path.parent
+        if folder.resolve() == out.resolve():
+            raise UsageError(
+                "this run would replace the record that --dependencies names",
+                value=str(path),
+                remedy="name another folder with --out",
+            )
+
+    searched.read(paths)
+
+
+def _cluster_option(path: Path, question: WhatIf) -> str:
+    """Returns the value of ``--cluster`` for a copy of the cluster in a snapshot."""
+    from pytest_k8sha.clusters.providers.twin import snapshot_file
+    from pytest_k8sha.clusters.spec import NAME
+    from pytest_k8sha.whatif.change import manifests
+
+    if "," in str(path):
+        raise UsageError(
+            "the path of a snapshot cannot contain a comma", value=str(path), remedy="rename it"
+        )
+
+    # The copy has the name of its source, to which exceptions refer.
+    source = snapshot_file.check_header(path)
+    name = source if NAME.fullmatch(source) else "snapshot"
+
+    objects = [*question.manifests, *question.base_manifests]
+    groups = manifests.schema_groups(manifests.Key.of(obj) for obj in objects)
+    schemas = "+".join(sorted(group for group in groups if _GROUP.fullmatch(group)))
+    option = f"{name}=twin,snapshot={path},schemas={schemas or 'none'}"
+
+    # If no other check needs the unchanged copy, one control plane is enough.
+    if question.checks == ["AVL-CHG"]:
+        return f"{option},rehearsal=true"
+
+    # Rehearsals and the checks of restarts and usage only read the copy. Any other check needs its controllers.
+    only_reading = ("AVL-RUN", "AVL-STA", "AVL-USE", "AVL-WIF", "AVL-CHG")
+    controllers = not all(check.startswith(only_reading) for check in question.checks)
+    return f"{option},controllers={controllers}"
+
+
+def _write_markdown(outcome: RunOutcome, path: Path) -> None:
+    from pytest_k8sha.core import files
+    from pytest_k8sha.reports.formats.junit import code_block
+    from pytest_k8sha.reports.terminal import Overview, arguments_for
+
+    overview = Overview(
+        outcome.model, outcome.before, outcome.exceptions, arguments_for([outcome.record])
+    )
+    block = code_block("\n".join(overview.lines(_MARKDOWN_ROWS)))
+    with write_errors(path):
+        files.write(path, f"### k8sha whatif\n\n{block}\n", mode=0o644)

@@ -1,0 +1,337 @@
+"""``k8sha drill``: check, run and write drills, and answer their questions."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from pytest_k8sha.cli import console, options
+from pytest_k8sha.cli.app import INTERRUPTED
+from pytest_k8sha.cli.drills.drill_new import new
+from pytest_k8sha.core import commands
+from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, UsageError
+from pytest_k8sha.core.settings import Settings, bundled
+from pytest_k8sha.core.text import one_line
+
+if TYPE_CHECKING:
+    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
+    from pytest_k8sha.drills.drill import Drill
+    from pytest_k8sha.drills.spec import Location, Step
+
+
+@click.group("drill", commands=[new])
+def drill() -> None:
+    """Check and run disaster drills (*.drill.yaml)."""
+
+
+def _load(file: Path, cluster: tuple[str, ...], fleet: Path | None) -> Drill:
+    """Loads a drill from a file or by its bundled name. The clusters of the options replace those of the drill."""
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.drills import files
+
+    if not file.exists():
+        examples = {
+            path.name.partition(".")[0]: path
+            for path in bundled("fixtures", "drills").glob("*.drill.yaml")
+        }
+        if str(file) not in examples:
+            raise UsageError(
+                "neither a file nor a bundled drill", value=str(file), allowed=examples
+            )
+        file = examples[str(file)]
+
+    spec = None
+    if cluster or fleet:
+        spec = options.read_fleet(cluster, fleet and fleet.absolute(), Registry())
+
+    loaded = files.load(file, spec.clusters if spec else None)
+    loaded.fleet_override = fleet
+    return loaded
+
+
+@drill.command("check")
+@click.argument("file", type=click.Path(path_type=Path, dir_okay=False))
+@options.clusters
+@options.as_json
+@options.debug
+def check(file: Path, cluster: tuple[str, ...], fleet: Path | None, *, as_json: bool) -> None:
+    """Validate a drill, and show its duration and its targets. Nothing is changed.
+
+    FILE is a path or the name of a bundled drill. On existing clusters, the preflight of each experiment lists the
+    pods, nodes or members that it would affect. Exit code 2 when the drill is invalid or a preflight fails.
+    """
+    from datetime import timedelta
+
+    from pytest_k8sha.drills import inputs
+    from pytest_k8sha.drills.spec import step_id, walk
+
+    loaded = _load(file, cluster, fleet)
+    targets = _preflight(loaded)
+    rows = []
+    for location, step in walk(loaded.spec):
+        action = targets.get(location) or _action(loaded, location, step)
+        cluster_name = loaded.planned_step(location, step).cluster
+        rows.append([step_id(location), step.name, step.kind, cluster_name, action])
+
+    planned = loaded.duration(longest=False)
+    longest = loaded.duration(longest=True)
+    if as_json:
+        actions = {id_: action for id_, *_, action in rows}
+        console.dump(
+            {
+                "plan": loaded.plan(inputs.collect(loaded)).model_dump(),
+                "actions": actions,
+                "planned": planned,
+                "longest": longest,
+            }
+        )
+        return
+
+    console.say(one_line(f"{loaded.name}: {loaded.spec.scenario}"))
+    console.say(f"objectives: {', '.join(map(str, loaded.objectives.values())) or 'none'}")
+    console.say(f"abort: {loaded.abort or 'no condition'}")
+    for name, order in loaded.clusters.items():
+        provider = ":".join(filter(None, (order.provider, order.argument)))
+        console.say(f"cluster {name}: {provider}, impact ceiling {loaded.ceiling(name)}")
+
+    console.table(
+        ["step", "name", "kind", "cluster", "target or action"],
+        (list(map(one_line, row)) for row in rows),
+    )
+    planned_time = timedelta(seconds=round(planned))
+    longest_time = timedelta(seconds=round(longest))
+    console.say(
+        f"duration: {planned_time} by targets, holds and waits; {longest_time} if every step reaches its timeout"
+    )
+    console.say("the drill is valid; nothing was changed")
+
+
+def _action(loaded: Drill, location: Location, step: Step) -> str:
+    """Describes in one line what a step does."""
+    import yaml
+
+    value: Any = step.model_dump(mode="json", by_alias=True, exclude_defaults=True)[step.kind]
+    order = loaded.experiments.get(location)
+    if order:
+        selection = order.spec.choice.model_dump(mode="json", by_alias=True, exclude_defaults=True)
+        value = {order.title: selection.get("object", {}).get("spec", selection) or "all"}
+    elif step.apply:
+        value = [f"{obj['kind']}/{obj['metadata']['name']}" for obj in loaded.manifests[location]]
+    elif step.parallel:
+        return ""
+
+    if isinstance(value, str):
+        return value
+
+    text = yaml.safe_dump(
+        value, default_flow_style=True, allow_unicode=True, sort_keys=False, width=10**6
+    )
+    return text.strip()[1:-1]  # without the outer braces or brackets
+
+
+def _preflight(loaded: Drill) -> dict[Location, str]:
+    """Returns the targets of the experiments on existing clusters. Raises `UsageError` with all preflight failures."""
+    from pytest_k8sha.cli.existing_clusters import opened
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+    from pytest_k8sha.clusters.spec import FleetSpec
+    from pytest_k8sha.core import temporary
+    from pytest_k8sha.drills.spec import step_id, walk
+    from pytest_k8sha.faults.chaos.engines.registry import engine_for
+    from pytest_k8sha.faults.chaos.experiment import Experiment
+
+    settings = Settings.from_environment()
+    registry = Registry()
+    targets = {}
+    refusals = []
+    provisioner = ClusterProvisioner(settings, registry, console.note)
+    with temporary.folder() as private:
+        for name, order in loaded.clusters.items():
+            cluster = opened(settings, registry, name, order, private)
+            spec = FleetSpec(clusters={name: order})
+            if not cluster or not provisioner.alive(cluster.state) or provisioner.unlike(spec):
+                continue
+
+            # For the preflight; the guard still allows only reads.
+            cluster.ceiling = loaded.ceiling(name)
+            cluster.client.get("/version")
+            # Once the drill has changed the cluster, a target that is missing now may exist. That is no error.
+            changed = bool(order.apply)
+            for location, step in walk(loaded.spec):
+                experiment = loaded.experiments.get(location)
+                try:
+                    if experiment and loaded.cluster_name(step.cluster) == name:
+                        plan = Experiment(
+                            cluster, experiment, engine_for(cluster, experiment)
+                        ).preflight()
+                        targets[location] = "; ".join(
+                            [f"{experiment.title}: {plan.names}", *plan.notes.values()]
+                        )
+                except (UsageError, NotEvaluated) as error:
+                    targets[location] = f"refused unless earlier steps change the cluster: {error}"
+                    if not changed:
+                        refusals.append(f"{loaded.path}: step {step_id(location)}: {error}")
+
+                can_change_cluster = step.kind in {"apply", "restore", "command", "switch"}
+                if location[0] != "steady_state" and can_change_cluster:
+                    changed = True
+
+    if refusals:
+        raise UsageError("\n".join(refusals))
+    return targets
+
+
+@drill.command("run")
+@click.argument("file", type=click.Path(path_type=Path, dir_okay=False))
+@options.clusters
+@click.option(
+    "--out",
+    type=click.Path(path_type=Path, file_okay=False),
+    default="k8sha-out",
+    show_default=True,
+    help="Each run gets a folder in OUT/drills, with its record and report.",
+)
+@click.option(
+    "--resume",
+    is_flag=True,
+    help="Roll back the killed run of this drill, and continue its record.",
+)
+@options.as_json
+@options.debug
+def run(
+    file: Path,
+    cluster: tuple[str, ...],
+    fleet: Path | None,
+    out: Path,
+    *,
+    resume: bool,
+    as_json: bool,
+) -> None:
+    """Run a drill, with a live view on a terminal. Ctrl-C aborts it and rolls it back.
+
+    FILE is a path or the name of a bundled drill, such as lost-node. --cluster and --fleet replace the drill's clusters
+    of the same names. Exit code: 0 passed, 1 failed or inconclusive, 2 invalid input, 3 environment, 130 interrupted.
+    """
+    from pytest_k8sha.cli.drills.drill_view import View
+    from pytest_k8sha.core.model import Verdict
+    from pytest_k8sha.drills.checkpoint import Checkpoint
+
+    loaded = _load(file, cluster, fleet)
+    if not Checkpoint.of(loaded.path):  # otherwise a killed run's faults are still in place
+        _preflight(loaded)
+
+    with View(loaded, out) as runner:
+        result = runner.run(resume=resume)
+
+    folder = result.records[0].path.parent
+    if as_json:
+        objectives = {name: objective.model_dump() for name, objective in result.objectives.items()}
+        console.dump(
+            {
+                "drill": result.id,
+                "folder": folder,
+                **result.end.model_dump(),
+                "objectives": objectives,
+            }
+        )
+    else:
+        _print_result(loaded, result, folder)
+
+    code = int(result.verdict is not Verdict.PASSED)
+    if isinstance(runner.error, K8shaError) and not isinstance(runner.error, Inconclusive):
+        code = runner.error.exit_code
+
+    if code and runner.interrupted.is_set():
+        code = INTERRUPTED
+    click.get_current_context().exit(code)
+
+
+def _print_result(loaded: Drill, result: DrillResult, folder: Path) -> None:
+    from pytest_k8sha.drills.conclusion import describe
+
+    reason = f": {result.end.reason}" if result.end.reason else ""
+    console.say(f"{loaded.name}: {result.verdict}{reason}")
+    if result.recorded_afterwards:
+        console.say(
+            f"  held on {result.started.date()}, recorded on {result.recorded_afterwards.date()}"
+        )
+
+    for objective in result.objectives.values():
+        console.say(f"  {objective.verdict}: {describe(objective)}")
+
+    for line in result.end.diagnosis_lines:
+        console.say(f"  {line}")
+
+    raised = [finding for finding in result.end.findings if finding.step]
+    for finding in raised:
+        text = one_line(f"{finding.text} ({finding.owner}, due {finding.due})")
+        console.say(f"  finding: {text}")
+    if raised and not loaded.spec.improvements:
+        update = commands.command("k8sha bcp update improvements.yaml --records {}", folder)
+        console.say(f"  to add the findings to the continuity plan: {update}")
+
+    for leftover in result.end.leftovers:
+        console.say(f"  remains: {leftover}")
+    console.say(f"evidence: {commands.command('k8sha evidence pack {} --key KEY', folder)}")
+
+
+@drill.command("answer")
+@click.argument("text", required=False)
+@click.option("--name", default="", help="The person who answers.")
+@click.option(
+    "--step", default="", metavar="[DRILL/]ID", help="The step, if several questions are open."
+)
+@click.option(
+    "--finding",
+    "findings",
+    nargs=3,
+    multiple=True,
+    metavar="TEXT OWNER DUE",
+    help="Something that must change, who is responsible, and by when (YYYY-MM-DD). Repeatable.",
+)
+@options.debug
+def answer(
+    text: str | None, name: str, step: str, findings: tuple[tuple[str, str, str], ...] = ()
+) -> None:
+    """Answer a manual step of a drill that runs on this machine.
+
+    Without TEXT, the findings are the answer. Without either, list the open questions.
+    """
+    from pytest_k8sha.drills.checkpoint import Checkpoint, parse_finding
+
+    raised = [parse_finding(*finding) for finding in findings]
+    if text is None and raised:
+        text = "; ".join(finding.text for finding in raised)
+
+    questions = {}
+    for checkpoint in Checkpoint.all():
+        if checkpoint.owner.alive:
+            for question in checkpoint.questions():
+                questions[f"{checkpoint.name}/{question.step}"] = checkpoint, question
+
+    if text is None:
+        lines = [f"{key}: {question.text}" for key, (_, question) in questions.items()]
+        console.say("\n".join(lines) or "no question is open")
+        return
+    if not questions:
+        raise UsageError("no question is open")
+    if not name.strip():
+        raise UsageError(
+            "an answer needs the name of the person who gives it", remedy="add --name NAME"
+        )
+
+    matches = []
+    for key, (checkpoint, question) in questions.items():
+        if step in {"", key, question.step}:
+            matches.append((checkpoint, question))
+
+    if len(matches) != 1:
+        raise UsageError(
+            "--step must name one open question", value=step or None, allowed=questions
+        )
+
+    checkpoint, question = matches[0]
+    checkpoint.answer(question, text, name, raised)
+    console.say(f"answered: {question.text}")

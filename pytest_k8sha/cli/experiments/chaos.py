@@ -1,0 +1,121 @@
+"""``k8sha chaos``: experiments on the command line."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from pytest_k8sha.cli import console, options
+from pytest_k8sha.cli.experiments import chaos_run
+from pytest_k8sha.cli.subcommands import ExtensibleGroup
+from pytest_k8sha.core.errors import UsageError
+
+if TYPE_CHECKING:
+    from pytest_k8sha.rules.lint.engine.shapes import Bundle
+
+
+@click.group("chaos", cls=ExtensibleGroup)
+def chaos() -> None:
+    """Lint and run chaos experiments."""
+
+
+@chaos.command("lint")
+@click.argument("paths", nargs=-1, required=True, metavar="FILE…", type=click.Path(path_type=Path))
+@click.option(
+    "--sarif", is_flag=True, help="Print SARIF 2.1.0, and nothing else, to the standard output."
+)
+@click.option("--fix", is_flag=True, help="Apply automatic fixes to the files.")
+@click.option("--strict", is_flag=True, help="Treat every warning as an error.")
+@click.option(
+    "--schemas",
+    type=click.Path(path_type=Path, exists=True, file_okay=False),
+    help="A folder with the CRDs of Chaos Mesh, to check fields against instead of the bundled schemas.",
+)
+@options.as_json
+@options.debug
+@click.pass_context
+def lint(
+    ctx: click.Context,
+    paths: tuple[Path, ...],
+    *,
+    sarif: bool,
+    fix: bool,
+    strict: bool,
+    schemas: Path | None,
+    as_json: bool,
+) -> None:
+    """Lint experiments without a cluster: manifests of Chaos Mesh, and K8shaExperiments.
+
+    In a folder, every *.yaml, *.yml and *.json file below it is linted.
+
+    Exit code 2 when a file cannot be read, 1 with errors, 5 without any experiment, else 0.
+    """
+    from pytest_k8sha.faults.chaos.lint import linter
+    from pytest_k8sha.faults.chaos.lint.fix import fix_file
+    from pytest_k8sha.rules.lint.engine import output
+
+    if sarif and as_json:
+        raise UsageError(
+            "the standard output is JSON or SARIF, not both", remedy="pass either --json or --sarif"
+        )
+
+    bundle = _bundle(schemas)
+    files = linter.files(paths)
+    fixed = []
+    if fix:
+        for path in files:
+            fixed += fix_file(path, bundle)
+
+    result = linter.lint(files, bundle, strict=strict)
+    if sarif:
+        console.dump(output.sarif(result))
+    elif as_json:
+        console.dump(output.as_dict(result, fixed))
+    else:
+        for line in output.text(result, fixed):
+            console.say(line)
+        if not result.objects:
+            console.say("nothing was checked: the files contain no experiment")
+
+    ctx.exit(result.exit_code)
+
+
+@chaos.command("rules")
+@click.option("--markdown", is_flag=True, help="Print the documentation of the rules.")
+@options.as_json
+@options.debug
+def rules(*, markdown: bool, as_json: bool) -> None:
+    """List every rule of the linter."""
+    from pytest_k8sha.faults.chaos.lint import catalogue
+
+    all_rules = catalogue.rules()
+    if as_json:
+        fields = ("id", "severity", "title", "why", "remedy", "fix")
+        entries = []
+        for rule in all_rules:
+            entries.append({field: getattr(rule, field) for field in fields})
+        console.dump(entries)
+        return
+
+    if markdown:
+        console.say(catalogue.markdown().rstrip())
+        return
+
+    rows = []
+    for rule in all_rules:
+        fixable = "yes" if rule.fix else ""
+        rows.append([rule.id, rule.severity, rule.title, fixable])
+    console.table(["id", "severity", "problem", "--fix"], rows)
+    console.say(f"{len(all_rules)} rules")
+
+
+chaos.add_command(chaos_run.run)
+
+
+def _bundle(schemas: Path | None) -> Bundle | None:
+    """Returns the schemas in a folder of CRDs. None stands for the bundled ones."""
+    from pytest_k8sha.rules.lint.for_systems.chaos_linters import load_schemas
+
+    return load_schemas(schemas) if schemas is not None else None

@@ -1,0 +1,235 @@
+"""``k8sha chaos run``: runs experiments on one cluster, with a live view, a probe and an abort key."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from pytest_k8sha.cli import console, options
+from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError, UsageError
+from pytest_k8sha.core.settings import Settings
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.runtime.signals import Interruption
+    from pytest_k8sha.core.safety.journal import Journal
+    from pytest_k8sha.faults.chaos.abort import Abort, ManualAbort
+    from pytest_k8sha.faults.chaos.spec import ExperimentSpec
+    from pytest_k8sha.faults.probes.availability import Probe
+    from pytest_k8sha.rules.judge import Judge
+
+
+@click.command("run")
+@click.argument("paths", nargs=-1, required=True, metavar="FILE…", type=click.Path(path_type=Path))
+@options.clusters
+@click.option(
+    "--probe",
+    "url",
+    metavar="URL",
+    help="The service to probe during the experiments: http(s)://…, grpc(s)://…, tcp://… or dns://….",
+)
+@click.option(
+    "--rate", type=float, default=20.0, show_default=True, help="Probe requests per second."
+)
+@click.option(
+    "--timeout",
+    type=float,
+    default=1.0,
+    show_default=True,
+    help="The timeout of a probe request, in seconds.",
+)
+@click.option(
+    "--objective", help="The service level objective, such as 'downtime <= 5s, error_rate < 1%'."
+)
+@click.option(
+    "--abort-if",
+    metavar="CONDITION",
+    help="Abort the experiment on this condition, such as 'error_rate > 20% over 10s'.",
+)
+@click.option(
+    "--control", is_flag=True, help="First probe the service without a fault, and compare."
+)
+@options.as_json
+@options.debug
+@click.pass_context
+def run(
+    ctx: click.Context,
+    paths: tuple[Path, ...],
+    cluster: tuple[str, ...],
+    fleet: Path | None,
+    url: str | None,
+    rate: float,
+    timeout: float,
+    objective: str | None,
+    abort_if: str | None,
+    *,
+    control: bool,
+    as_json: bool,
+) -> None:
+    """Run the experiments in FILEs (K8shaExperiments or Chaos Mesh objects) one after the other on one cluster.
+
+    A terminal shows phases, targets, the probe and the remaining error budget. Press a to abort the experiment and
+    remove the fault. Exit code 0 when every fault took effect and was removed, and the service met its objective; 1
+    otherwise, or when that is unknown; 2 when an experiment was refused.
+    """
+    from pytest_k8sha.cli.experiments import chaos_view
+    from pytest_k8sha.core.model import Verdict
+    from pytest_k8sha.core.runtime.signals import Interruption
+    from pytest_k8sha.faults.chaos import files
+    from pytest_k8sha.faults.chaos.abort import Abort, ManualAbort
+    from pytest_k8sha.faults.chaos.experiment import NotRecovered
+    from pytest_k8sha.rules.judge import Judge
+
+    experiments = files.load(paths)
+    abort = Abort.parse(abort_if) if abort_if else None
+    if not url and (abort or objective or control):
+        raise UsageError(
+            "--objective, --abort-if and --control need a probe", remedy="give --probe URL"
+        )
+    if url:
+        _probe(url, rate, timeout, objective)  # validate before a cluster is created
+    if abort:
+        abort.fit(rate)
+    if not cluster and fleet is None:
+        problem = "faults need a cluster that is named explicitly"
+        raise UsageError(problem, remedy="--cluster NAME=context:…,ceiling=disrupt")
+
+    judge = Judge()
+    manual_abort = ManualAbort()
+    data = dict[str, Any]()
+    error: K8shaError | None = None
+    with (
+        Interruption() as interruption,
+        _cluster(cluster, fleet, interruption) as (target_cluster, journal),
+    ):
+        with ExitStack() as stack:
+            probe = (
+                stack.enter_context(_probe(url, rate, timeout, objective, journal)) if url else None
+            )
+            try:
+                data = _run(
+                    target_cluster, experiments, abort, manual_abort, probe, judge, control=control
+                )
+            except NotRecovered as stopped:
+                error = stopped
+            except (UsageError, EnvironmentFailure):
+                raise
+            except K8shaError as stopped:
+                error = stopped
+
+            if probe is not None:
+                data["probe"] = f"{probe.target.name}: {chaos_view.figures(probe)}"
+
+        # Print before the teardown, which may fail if a fault could not be undone.
+        verdict, reason = judge.conclude(error)
+        summary = {
+            "verdict": str(verdict),
+            "reason": reason,
+            "findings": [f.as_dict() for f in judge.findings],
+            **data,
+        }
+        if as_json:
+            console.dump(summary | {"timelines": judge.timelines, "tables": judge.tables})
+        else:
+            _show(summary)
+
+    ctx.exit(0 if verdict is Verdict.PASSED else 1)
+
+
+def _run(
+    cluster: Cluster,
+    orders: list[ExperimentSpec],
+    abort: Abort | None,
+    manual_abort: ManualAbort,
+    probe: Probe | None,
+    judge: Judge,
+    *,
+    control: bool,
+) -> dict[str, Any]:
+    """Runs the experiments under the live view. Returns the comparison with the control phase, if there was one."""
+    from pytest_k8sha.cli.experiments.chaos_view import View
+    from pytest_k8sha.faults.chaos.runner import Trial
+
+    with View(cluster.name, orders, probe, manual_abort) as view:
+        trial = Trial(cluster, orders, abort, hand=manual_abort.look, tell=view.tell)
+        comparison = trial.judged(probe, judge, compare=control, say=view.say)
+
+    return {"comparison": comparison} if comparison else {}
+
+
+def _note(text: str) -> None:
+    """Prints a note. A closed terminal is ignored, so that the teardown continues."""
+    with suppress(OSError):
+        console.note(text)
+
+
+def _probe(
+    url: str, rate: float, timeout: float, objective: str | None, journal: Journal | None = None
+) -> Probe:
+    from pytest_k8sha.faults.probes.availability import availability
+
+    return availability(url, rate=rate, timeout=timeout, objective=objective, journal=journal)
+
+
+@contextmanager
+def _cluster(
+    cluster: tuple[str, ...], fleet: Path | None, interruption: Interruption
+) -> Iterator[tuple[Cluster, Journal]]:
+    """Opens the single given cluster in a run of its own, and deletes the run's objects afterwards."""
+    from pytest_k8sha.clusters.cleanup.recover import sweep
+    from pytest_k8sha.clusters.fleet import Fleet
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+    from pytest_k8sha.clusters.run import RunFolder
+    from pytest_k8sha.suites.undo_handlers import WAYS
+
+    settings = Settings.from_environment()
+    registry = Registry()
+    spec = options.read_fleet(cluster, fleet, registry)
+    if len(spec.clusters) != 1:
+        raise UsageError(
+            "an experiment runs on exactly one cluster", value=", ".join(spec.clusters)
+        )
+
+    provisioner = ClusterProvisioner(settings, registry, _note)
+    folder = RunFolder.create(settings)
+    remains: list[str] = []
+    try:
+        provisioner.provide(folder, spec)
+        yield Fleet.open(folder, registry)[next(iter(spec.clusters))], folder.journal
+    finally:
+        # A first Ctrl-C must not interrupt the removal of the faults.
+        interruption.hold()
+        remains += sweep(folder.path, settings, registry, lambda _: None, ways=WAYS).remains
+        remains += [
+            f"{item.what} on {item.cluster}: {item.problem}" for item in provisioner.dismiss(folder)
+        ]
+        folder.close(clean=not remains)
+        for text in remains:
+            _note(f"remains: {text}")
+
+    if remains:
+        raise EnvironmentFailure(
+            "not everything could be undone", value="; ".join(remains), remedy="k8sha recover"
+        )
+
+
+def _show(summary: dict[str, Any]) -> None:
+    """Prints the findings, the measurements and the verdict."""
+    for finding in summary["findings"]:
+        console.say(f"{finding['verdict']}: {finding['subject']}: {finding['seen']}")
+
+    if summary.get("probe"):
+        console.say(summary["probe"])
+    if summary.get("comparison"):
+        rows = [
+            [name, values["control"], values["fault"]]
+            for name, values in summary["comparison"].items()
+        ]
+        console.table(["metric", "without a fault", "with the fault"], rows)
+
+    console.say(f"{summary['verdict']}: {summary['reason']}")

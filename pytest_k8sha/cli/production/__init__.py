@@ -1,0 +1,4 @@
+"""The commands that watch production clusters, and that set up the nightly run.
+
+Start with `nightly`.
+"""

@@ -1,0 +1,511 @@
+"""``k8sha nightly``: a read-only run of each cluster, compared with earlier nights.
+
+Each shard checks its clusters and stores their records. The reporting process waits for all shards, writes the reports,
+notifies the receivers and publishes the metrics. Without ``--shard``, one process does both. An error while reporting
+does not end it: the error is collected, the receivers are told, and the exit code is 3.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import sys
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+from click.core import ParameterSource
+
+from pytest_k8sha.cli import console, options
+from pytest_k8sha.cli.checks import check_selection, run
+from pytest_k8sha.cli.checks.pytest_process import quiet_pytest
+from pytest_k8sha.cli.checks.run_outcome import OTHER_ROWS
+from pytest_k8sha.cli.results import recorded_run
+from pytest_k8sha.core import clock, temporary
+from pytest_k8sha.core.errors import EnvironmentFailure, ProgramFailed, UsageError, write_errors
+from pytest_k8sha.core.runtime import processes
+from pytest_k8sha.core.runtime.pytest_command import k8sha_options
+from pytest_k8sha.core.settings import Settings
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.notifications.receivers import Receiver
+    from pytest_k8sha.reports.nightly.night import Night, Observer
+    from pytest_k8sha.reports.nightly.outcome import Outcome
+    from pytest_k8sha.reports.nightly.team_receivers import TeamReceivers
+
+SECONDS = options.Seconds()
+COUNT = click.IntRange(min=1)
+
+
+@click.command("nightly", cls=run.WithRest, context_settings={"show_default": True})
+@click.argument("selection", nargs=-1, metavar="[SUITE|CHECK|PATH]… [-- PYTEST ARGUMENTS]")
+@options.clusters
+@click.option("--skip", multiple=True, metavar="ID[,ID]", help="A check to skip. Repeatable.")
+@click.option(
+    "--whatif",
+    is_flag=True,
+    help="Also rehearse losses and an upgrade on a copy, as `k8sha check` does.",
+)
+@options.check_registry
+@options.api_only
+@click.option(
+    "--records",
+    default="k8sha-records",
+    metavar="FOLDER|s3://BUCKET/PREFIX",
+    help="Where runs are stored.",
+)
+@click.option(
+    "--keep",
+    type=COUNT,
+    default=30,
+    metavar="N",
+    help="How many nights to keep. The store remembers it; the default is for a new store.",
+)
+@click.option(
+    "--out",
+    type=click.Path(path_type=Path, file_okay=False),
+    default=Path("k8sha-nightly"),
+    help="The folder for this night's records, index.html, findings.sarif, junit.xml and k8sha.prom.",
+)
+@options.exceptions
+@click.option(
+    "--fail-on",
+    type=click.Choice(options.FAIL_ON),
+    default="new",
+    help="What causes exit code 1. With problems, a new suggestion also sends no notification.",
+)
+@click.option(
+    "--notify",
+    multiple=True,
+    metavar="RECEIVER",
+    help="A receiver (default: K8SHA_NOTIFY). Repeatable.",
+)
+@click.option(
+    "--link", metavar="URL", help="The link in a notification; {night} stands for the night's name."
+)
+@options.teams
+@options.team_label
+@click.option(
+    "--team-pages",
+    is_flag=True,
+    help="Also store a report for each team, as teams/TEAM/index.html.",
+)
+@click.option(
+    "--notify-team",
+    multiple=True,
+    metavar="TEAM=RECEIVER",
+    help="A receiver that gets only the new problems of this team. Repeatable.",
+)
+@click.option(
+    "--team-link", metavar="URL", help="The link in a team's notification, with {night} and {team}."
+)
+@click.option("--push", metavar="URL", help="A Prometheus Pushgateway for the metrics.")
+@click.option("--listen", metavar="[HOST]:PORT", help="Serve /metrics there after the run.")
+@click.option(
+    "--linger", type=SECONDS, default=120, metavar="SECONDS", help="How long /metrics is served."
+)
+@click.option(
+    "--parallel", type=COUNT, default=4, metavar="N", help="How many clusters to check in parallel."
+)
+@click.option(
+    "--timeout", type=SECONDS, default=1800, metavar="SECONDS", help="The timeout for each cluster."
+)
+@click.option(
+    "--night", metavar="NAME", help="The night's name, the same in each shard (default: the time)."
+)
+@click.option(
+    "--shard",
+    metavar="I/N",
+    help="Shard 0 to N-1 checks every Nth cluster; N/N waits for them and reports.",
+)
+@click.option(
+    "--silence",
+    type=SECONDS,
+    default=600,
+    metavar="SECONDS",
+    help="When a shard without a heartbeat counts as dead.",
+)
+@click.option(
+    "--details", is_flag=True, help="Print every new problem in full, instead of one screen."
+)
+@options.debug
+def nightly(
+    selection: tuple[str, ...],
+    *,
+    cluster: tuple[str, ...],
+    fleet: Path | None,
+    skip: tuple[str, ...],
+    whatif: bool,
+    check_registry: tuple[str, ...],
+    records: str,
+    keep: int,
+    out: Path,
+    exceptions: Path | None,
+    fail_on: str,
+    notify: tuple[str, ...],
+    link: str | None,
+    team: tuple[str, ...],
+    namespace: tuple[str, ...],
+    team_label: tuple[str, ...],
+    team_pages: bool,
+    notify_team: tuple[str, ...],
+    team_link: str | None,
+    push: str | None,
+    listen: str | None,
+    linger: float,
+    parallel: int,
+    timeout: float,
+    night: str | None,
+    shard: str | None,
+    silence: float,
+    details: bool = False,
+) -> None:
+    """Check clusters read-only, store the records, and notify about new findings.
+
+    Each cluster is checked in a separate process at the impact observe; use `k8sha run` for checks that need more.
+
+    \b
+    Exit code: 0 nothing new, 1 a new finding, or a check or cluster without a result (see --fail-on), 2 usage, 3 the
+    records, the reports, a notification or the metrics could not be delivered.
+    """
+    from pytest_k8sha.cli.results import damaged_records
+    from pytest_k8sha.core.network import http_request
+    from pytest_k8sha.core.notifications.receivers import resolve
+    from pytest_k8sha.reports.model import Selection
+    from pytest_k8sha.reports.nightly import history, metrics, team_receivers
+    from pytest_k8sha.reports.nightly.failures import Failures
+    from pytest_k8sha.reports.nightly.outcome import Outcome
+
+    receivers = resolve(notify)
+    failures = Failures(receivers, console.note)
+    with ExitStack() as stack:
+        stack.enter_context(failures.notified())
+        # Shards 0 to N-1 check clusters, and shard N reports. Without --shard, this process does both.
+        index, shards = _shard(shard, night)
+        reporting = not shard or index == shards
+        if not reporting:
+            failures.receivers = ()  # the last shard reports it
+
+        of_teams = team_receivers.read(notify_team)
+        if push:
+            http_request.checked(push)
+        if listen:
+            _check_listen_address(listen)
+
+        plugin_options = k8sha_options(team_label=team_label, check_registry=check_registry)
+        if whatif:
+            plugin_options += ["--k8sha-whatif", "--k8sha-rehearse-patches"]
+
+        checks = check_selection.select(selection, skip=options.split(skip))
+        names, observer = _observer(cluster, fleet, checks, timeout, plugin_options)
+        accepted = options.read_exceptions(exceptions)
+        tonight = _night(records, night or f"{clock.wall():%Y%m%d-%H%M%S}", names, shards)
+        if reporting:
+            with failures.collected():
+                _prepare(out)
+
+        if index < shards:
+            with console.working("checking the clusters") as progress:
+                own_clusters = ", ".join(tonight.clusters_of(index)) or "no cluster"
+                progress(f"night {tonight.name}: checking {own_clusters}")
+                tonight.observe(index, observer, parallel=parallel, progress=progress)
+        if not reporting:
+            return
+
+        # The first shard has the most clusters.
+        longest_wait = silence + timeout * len(tonight.clusters_of(0))
+        dead = tonight.await_shards(silence=silence, timeout=longest_wait)
+        folder = out
+        paths = {}
+        if not failures.errors:
+            with failures.collected():
+                paths = tonight.records(out, dead)
+
+        # The receivers still get the findings, and the store still gets the reports.
+        if failures.errors:
+            folder = stack.enter_context(temporary.folder())
+            paths = tonight.records(folder, dead)
+
+        outcome = Outcome.of(tonight, paths, accepted, Selection.of(team, namespace))
+        outcome.level = fail_on
+        outcome.errors = failures.errors
+        damaged_records.warn(outcome.model.digests)
+        with failures.collected():
+            _write_reports(outcome, folder, team_pages=team_pages)
+
+        # If --out cannot be written, the store must still get the reports.
+        if failures.errors and folder == out:
+            with failures.collected(), temporary.folder() as folder:
+                _write_reports(outcome, folder, team_pages=team_pages)
+
+        with failures.collected():
+            arguments = recorded_run.arguments([out], exceptions, team, namespace)
+            _show(outcome, out, arguments, details=details)
+
+        link = (link or "").replace("{night}", tonight.name)
+        team_link = (team_link or "").replace("{night}", tonight.name)
+        only_teams = bool(of_teams) and not receivers
+        early_errors = bool(failures.errors)
+        delivered = only_teams or _notify(outcome, receivers, link)
+        unnotified = _notify_teams(outcome, of_teams, team_link)
+        with failures.collected():
+            _commit(outcome, keep, failures.show, delivered=delivered, unnotified=unnotified)
+
+        delivered = delivered and not unnotified
+        with failures.collected():
+            metrics.publish(outcome, out / "k8sha.prom", push, delivered=delivered)
+
+        if unnotified:
+            failures.errors.append(
+                f"these teams were not notified: {', '.join(unnotified)}; the log has the reason"
+            )
+        # The notification above has the errors that came before it.
+        if failures.errors and not early_errors:
+            failures.notify()
+
+        console.note(history.write_page(tonight.store, accepted))
+        with ExitStack() as server:
+            port = None
+            if listen:
+                text = metrics.exposition(outcome, delivered=delivered)
+                port = server.enter_context(metrics.serving(listen, text))
+
+            stack.close()  # SIGTERM is no failure from here on
+            if port:
+                console.note(f"serving /metrics on port {port} for {linger:g} s")
+                clock.pause(linger)
+
+    if failures.errors or not delivered:
+        sys.exit(EnvironmentFailure.exit_code)
+    sys.exit(1 if outcome.fails(fail_on) else 0)
+
+
+def _check_listen_address(address: str) -> None:
+    match = re.fullmatch(r"[^:]*:(\d+)", address)
+    if not match or int(match[1]) > 65535:
+        raise UsageError("--listen takes [HOST]:PORT", value=address, remedy="e.g. :9464")
+
+
+def _observer(
+    clusters: tuple[str, ...],
+    fleet: Path | None,
+    chosen: check_selection.Selection,
+    timeout: float,
+    plugin_options: Sequence[str],
+) -> tuple[list[str], Observer]:
+    """Returns the cluster names, and the function that runs pytest on one cluster."""
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.rules.tenancy.models.registry import Models
+
+    if not clusters and fleet is None:
+        raise UsageError(
+            "no cluster is specified", remedy="--cluster prod=context:NAME, or --fleet FILE"
+        )
+
+    spec = options.read_fleet(clusters, fleet and fleet.absolute(), Registry())
+    for order in spec.clusters.values():
+        # So that an invalid mapping file is not reported as a lost cluster.
+        Models().prepare(order.tenants)
+
+    pytest_args = [*plugin_options, *run.pytest_arguments()]
+    pytest_args += ["-p", "pytest_k8sha.plugin.nightly_run", "--k8sha-nightly"]
+
+    def observe(name: str, record: Path, earlier: Path | None) -> None:
+        # Each process gets a fleet of one cluster.
+        if fleet:
+            order = spec.clusters[name].model_dump(mode="json", by_alias=True, exclude_unset=True)
+            fleet_file = record.with_name("fleet.json")
+            fleet_file.write_text(json.dumps({"clusters": {name: order}}))
+            target = k8sha_options(fleet=fleet_file)
+        else:
+            own = [text for text in clusters if text.startswith(f"{name}=")]
+            target = k8sha_options(cluster=own)
+
+        # These come last, so that the user's arguments cannot raise the impact.
+        fixed = k8sha_options(impact="observe", record=record, compare=earlier)
+        _run_pytest(chosen, [*target, *pytest_args, *fixed], record, timeout)
+
+    return list(spec.clusters), observe
+
+
+def _run_pytest(
+    chosen: check_selection.Selection, arguments: list[str], record: Path, timeout: float
+) -> None:
+    """Runs the checks of one cluster. Raises `ProgramFailed` unless they leave a complete record."""
+    argv, environment = quiet_pytest(record.parent, chosen, arguments)
+    try:
+        process = processes.run(
+            argv, env=environment, timeout=timeout, check=False, die_with_parent=True
+        )
+    except ProgramFailed as error:
+        raise ProgramFailed(
+            f"its checks did not end within {timeout:g} s", remedy="raise --timeout"
+        ) from error
+
+    if process.code < 0:
+        raise ProgramFailed(f"pytest was killed by signal {-process.code}")
+    if _is_complete(record):
+        return
+
+    _check_space(record.parent, "TMPDIR")
+    _check_space(Settings.from_environment().state, "K8SHA_STATE")
+    output = (process.stderr or process.stdout).strip()
+    raise ProgramFailed(f"pytest exited with code {process.code}: {output[-300:]}")
+
+
+def _check_space(folder: Path, variable: str) -> None:
+    """Raises `ProgramFailed` if the disk of a folder is full. ``variable`` chooses that folder."""
+    if temporary.is_full(folder):
+        remedy = f"free space there, or set {variable} to another folder"
+        raise ProgramFailed(f"{folder} cannot be written (No space left on device)", remedy=remedy)
+
+
+def _is_complete(record: Path) -> bool:
+    """Whether a record exists, and its run ended without an interruption."""
+    from pytest_k8sha.core.safety.hash_chain import Reader
+
+    return record.exists() and any(
+        line["kind"] == "run.end" and not line["data"].get("interrupted")
+        for line in Reader(record).lines
+    )
+
+
+def _shard(text: str | None, night: str | None) -> tuple[int, int]:
+    """Parses ``--shard`` into the index of this shard and the number of shards that check clusters."""
+    if text is None:
+        return 0, 1
+
+    match = re.fullmatch(r"(\d+)/([1-9]\d*)", text)
+    if not match or int(match[1]) > int(match[2]):
+        raise UsageError("--shard takes I/N, with I from 0 to N", value=text, remedy="e.g. 0/4")
+    if not night:
+        problem = "--shard needs --night, by which shards find each other"
+        raise UsageError(problem, remedy="give each the same --night NAME")
+    return int(match[1]), int(match[2])
+
+
+def _night(records: str, name: str, clusters: list[str], shards: int) -> Night:
+    """Opens the store and returns the night. Raises `UsageError` if its name is invalid or was already reported."""
+    from pytest_k8sha.reports.nightly.baseline import NIGHT, Baseline
+    from pytest_k8sha.reports.nightly.night import Night
+    from pytest_k8sha.reports.nightly.store import open_store
+
+    if not re.fullmatch(NIGHT, name):
+        problem = (
+            "a night's name must consist of letters and digits, with . _ - allowed between them"
+        )
+        raise UsageError(problem, value=name)
+
+    store = open_store(records)
+    baseline = Baseline.load(store)
+    if name in baseline.nights:
+        raise UsageError(
+            "this night has already been reported", value=name, remedy="give another --night"
+        )
+
+    return Night(store, baseline, name, clusters, shards)
+
+
+def _prepare(out: Path) -> None:
+    """Removes the previous night's copies from the folder. Refuses a folder with other records."""
+    marker = out / ".nightly"
+    with write_errors(out, remedy="name another --out"):
+        out.mkdir(parents=True, exist_ok=True)
+        if not marker.exists() and any(out.glob("record*.jsonl")):
+            raise UsageError(
+                "the folder has records of another run", value=str(out), remedy="name another --out"
+            )
+
+        marker.touch()
+        for path in out.glob("record-*.jsonl"):
+            path.unlink()
+
+        for path in out.glob("teams/*/index.html"):
+            path.unlink()
+
+
+def _commit(
+    outcome: Outcome,
+    option: int,
+    note: Callable[[str], None],
+    *,
+    delivered: bool,
+    unnotified: Sequence[str],
+) -> None:
+    """Updates the store, and prints each night that is deleted. ``option`` is the value of ``--keep``."""
+    from pytest_k8sha.reports.nightly.retention import nights_to_keep
+
+    location = outcome.night.store.location
+    remembered = outcome.night.baseline.keep
+    source = click.get_current_context().get_parameter_source("keep")
+    keep = nights_to_keep(
+        outcome.night, option, is_default=source is not ParameterSource.COMMANDLINE
+    )
+    if keep is None:
+        note(f"{location} has no retention, so it keeps every night; set one with --keep N")
+    elif remembered not in {None, keep}:
+        note(f"the retention of {location} changes from --keep {remembered} to --keep {keep}")
+
+    def print_deletion(folder: str) -> None:
+        note(f"deleted {location}/{folder}: the store's retention is --keep {keep}")
+
+    outcome.commit(delivered=delivered, keep=keep, unnotified=unnotified, on_deleted=print_deletion)
+
+
+def _write_reports(outcome: Outcome, folder: Path, *, team_pages: bool) -> None:
+    outcome.write_reports(folder)
+    if team_pages:
+        outcome.write_team_pages(folder)
+
+
+def _show(outcome: Outcome, out: Path, arguments: str, *, details: bool) -> None:
+    """Prints the result of the night.
+
+    After an error of the run, it prints everything, because the records in ``out`` may be missing.
+    """
+    from pytest_k8sha.reports import summary, terminal
+    from pytest_k8sha.reports.nightly import message
+
+    report = [] if outcome.errors else [f"report: {out / 'index.html'}"]
+    if details or outcome.errors:
+        accepted = summary.accepted(outcome.exceptions) if outcome.exceptions else []
+        lines = [*summary.lines(outcome.model, 0), *outcome.model.notes, *accepted, *report]
+        lines += ["", message.title(outcome), *message.lines(outcome)]
+    else:
+        lines = message.screen(outcome, arguments, report, terminal.ROWS - OTHER_ROWS)
+
+    for line in lines:
+        console.say(line)
+
+
+def _notify(outcome: Outcome, receivers: Sequence[Receiver], link: str) -> bool:
+    """Sends the notifications, and returns whether all were delivered."""
+    from pytest_k8sha.core.notifications.delivery import send
+    from pytest_k8sha.reports.nightly import message
+
+    if not outcome.noteworthy:
+        return True
+
+    deliveries = send(receivers, message.notification(outcome, link))
+    for delivery in deliveries:
+        console.note(str(delivery))
+    if not deliveries:
+        console.note("no notification is sent: neither --notify nor K8SHA_NOTIFY is set")
+
+    return not any(delivery.error for delivery in deliveries)
+
+
+def _notify_teams(outcome: Outcome, teams: Mapping[str, TeamReceivers], link: str) -> list[str]:
+    """Notifies each team, and returns those with a receiver that failed."""
+    from pytest_k8sha.reports.nightly.team_receivers import notify
+
+    unnotified = []
+    for team, entry in teams.items():
+        deliveries = notify(outcome, team, entry, link)
+        for delivery in deliveries:
+            console.note(f"team {team}: {delivery}")
+        if any(delivery.error for delivery in deliveries):
+            unnotified.append(team)
+    return unnotified

@@ -1,0 +1,388 @@
+"""``k8sha accept``: writes exceptions for problems and findings of a record, or of manifests."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import asdict, replace
+from datetime import date
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from pytest_k8sha.cli import console, options
+from pytest_k8sha.cli.results import recorded_run
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.text import one_line
+from pytest_k8sha.reports import chart_versions
+from pytest_k8sha.reports.labels import listed, plural
+
+if TYPE_CHECKING:
+    from pytest_k8sha.reports.exceptions import Rule
+    from pytest_k8sha.reports.exceptions.accept_all import Unacceptable
+    from pytest_k8sha.reports.findings import Offender
+    from pytest_k8sha.reports.model import ReportModel
+    from pytest_k8sha.reports.problems import Problem
+
+LISTED = 200
+"""The most finding ids that an error message lists."""
+
+
+@click.command("accept")
+@click.argument("findings", nargs=-1, metavar="[PROBLEM|FINDING]…")
+@click.option(
+    "--all",
+    "everything",
+    is_flag=True,
+    help="Accept all open problems, suggestions and inconclusive subjects, and nothing that appears later.",
+)
+@click.option(
+    "--until", metavar="DATE", help="The last day on which they are accepted, such as 2027-12-31."
+)
+@click.option("--reason", help="Why they are accepted.")
+@click.option("--owner", help="Who is responsible for them (default: the user of this machine).")
+@click.option(
+    "--record",
+    type=click.Path(path_type=Path),
+    default=recorded_run.DEFAULT,
+    show_default=True,
+    help="The record with the findings, or its folder.",
+)
+@click.option(
+    "--lint",
+    "manifests",
+    multiple=True,
+    type=click.Path(path_type=Path, exists=True, allow_dash=True),
+    help="Take the findings from `k8sha lint PATH` instead of a record. Repeatable.",
+)
+@click.option(
+    "--all-namespaces", is_flag=True, help="Accept a cause in all namespaces, with one exception."
+)
+@options.exceptions
+@options.teams
+@options.as_json
+@options.debug
+def accept(
+    findings: tuple[str, ...],
+    *,
+    everything: bool,
+    until: str | None,
+    reason: str | None,
+    owner: str | None,
+    record: Path,
+    manifests: tuple[Path, ...],
+    all_namespaces: bool,
+    exceptions: Path | None,
+    team: tuple[str, ...],
+    namespace: tuple[str, ...],
+    as_json: bool,
+) -> None:
+    """Accept problems or findings until a date, so that `k8sha run` and `k8sha lint` show them as accepted.
+
+    PROBLEM is a cause or an id that `k8sha findings` lists. A cause gets one exception for each namespace, which also
+    covers objects that are created there later. An id gets one for its object. Neither covers a further permission or
+    port. FINDING is the id of a finding, or of a check that has one finding. Without an argument, the findings that are
+    not accepted are listed with their ids, and so are inconclusive subjects, which you can accept in the same way.
+
+    For a problem of `k8sha chart`, each exception names one object, its field, and the versions of the chart.
+
+    With --all, each exception lists the objects that have its cause today. The output names what cannot be accepted.
+    """
+    from pytest_k8sha.cli.results import damaged_records
+    from pytest_k8sha.core.safety.hash_chain import files
+    from pytest_k8sha.reports import load
+    from pytest_k8sha.reports.exceptions import apply, rule_for
+    from pytest_k8sha.reports.exceptions.exceptions_file import add
+    from pytest_k8sha.reports.findings import all_inconclusive_subjects, offenders
+    from pytest_k8sha.reports.lint.problems import for_manifests
+    from pytest_k8sha.reports.ownership import teams
+
+    if ((all_namespaces or manifests) and team) or (all_namespaces and namespace):
+        raise UsageError(
+            "--lint excludes --team, and --all-namespaces excludes --team and --namespace"
+        )
+
+    if everything and (findings or all_namespaces):
+        raise UsageError(
+            "--all excludes ids, causes and --all-namespaces",
+            remedy="narrow it with --namespace or --team instead",
+        )
+
+    if manifests:
+        model = _linted(manifests, namespace)
+    else:
+        model = teams.select(load(files(record)), team, namespace)
+    damaged_records.warn(model.digests)
+
+    # The file of --exceptions is created below if it does not exist.
+    is_new_file = exceptions is not None and not exceptions.exists()
+    existing = None if is_new_file else options.read_exceptions(exceptions)
+    if existing:
+        _, existing_rules = existing
+        apply(model, for_manifests(existing_rules) if manifests else existing_rules)
+
+    if not findings and not everything:
+        candidates = [*offenders(model), *all_inconclusive_subjects(model)]
+        _list([finding for finding in candidates if not finding.accepted], as_json=as_json)
+        return
+
+    terms: dict[str, Any] = {
+        "until": _date(until),
+        "reason": _required("--reason", reason),
+        "owner": owner or _user(),
+    }
+    path = exceptions or options.EXCEPTIONS
+    if everything:
+        _accept_all(model, path, terms, is_lint=bool(manifests), as_json=as_json)
+        return
+
+    rules = []
+    for reference in dict.fromkeys(findings):
+        offender = _finding(reference, model)
+        if offender:
+            rules.append(rule_for(offender, model, **terms))
+        else:
+            rules += _for_problems(reference, model, terms, all_namespaces=all_namespaces)
+
+    add(path, rules)
+    if as_json:
+        console.dump(
+            {"path": str(path), "accepted": [rule.model_dump(mode="json") for rule in rules]}
+        )
+        return
+
+    for rule in rules:
+        later = ", also for objects that are created later" if rule.namespace else ""
+        console.say(one_line(f"accepted until {rule.until}: {rule.label}{later}"))
+
+    console.say(f"written to {path}")
+
+
+def _accept_all(
+    model: ReportModel, path: Path, terms: dict[str, Any], *, is_lint: bool, as_json: bool
+) -> None:
+    """Writes the exceptions for all that is open, and prints what they accept and what still fails."""
+    from pytest_k8sha.reports.exceptions import accept_all, apply, read
+    from pytest_k8sha.reports.exceptions.exceptions_file import add
+    from pytest_k8sha.reports.lint.problems import for_manifests
+
+    counts = _open_counts(model)
+    rules = accept_all.rules(model, **terms)
+    if rules:
+        add(path, rules)
+        # What is left follows from the file as the next run will read it.
+        written = read(path)
+        apply(model, for_manifests(written) if is_lint else written)
+
+    left = list(accept_all.unacceptable(model))
+    if is_lint:  # manifests are not a run
+        left = [item for item in left if item.check]
+
+    if as_json:
+        accepted = [rule.model_dump(mode="json") for rule in rules]
+        not_accepted = [asdict(item) for item in left]
+        console.dump({"path": str(path), "accepted": accepted, "not_accepted": not_accepted})
+        return
+
+    if rules:
+        console.say(f"accepted until {terms['until']}: {counts}")
+        console.say(f"{plural(len(rules), 'exception')} written to {path}")
+    else:
+        console.say("the record has no unaccepted findings")
+
+    clusters = sorted({rule.cluster for rule in rules} - {""})
+    if clusters:
+        console.say(
+            one_line(
+                f"They apply to runs in which the cluster has the same name: {listed(clusters)}."
+            )
+        )
+
+    for line in _unacceptable_lines(left):
+        console.say(one_line(line))
+
+
+def _open_counts(model: ReportModel) -> str:
+    """Counts what ``--all`` accepts, such as ``3 problems, 1 suggestion, 0 inconclusive subjects``."""
+    from pytest_k8sha.reports.exceptions import accept_all
+
+    problems = accept_all.open_problems(model)
+    suggestions = sum(problem.suggestion for problem in problems)
+    subjects = {subject.id for subject in accept_all.open_subjects(model)}
+    counts = [
+        plural(len(problems) - suggestions, "problem"),
+        plural(suggestions, "suggestion"),
+        plural(len(subjects), "inconclusive subject"),
+    ]
+    return ", ".join(counts)
+
+
+def _unacceptable_lines(left: Sequence[Unacceptable]) -> Iterator[str]:
+    """Yields a line for each reason why something cannot be accepted, with its checks."""
+    from pytest_k8sha.core.grouping import grouped
+    from pytest_k8sha.reports.screen import cut
+
+    by_reason = grouped(((item.cluster, item.reason, item.remedy), item.check) for item in left)
+    for (cluster, reason, remedy), checks in by_reason.items():
+        what = ", ".join(dict.fromkeys(checks)) or "the run"
+        where = f" on {cluster}" if cluster else ""
+        yield f"cannot accept {what}{where}: {cut(reason, 3)}. Remedy: {remedy}."
+
+
+def _linted(paths: Sequence[Path], namespaces: Sequence[str]) -> ReportModel:
+    """Lints manifests, and returns their findings as a report.
+
+    A single namespace is also that of the objects without one, as for ``k8sha lint``.
+    """
+    from pytest_k8sha.cli.checks.lint import run_linter
+    from pytest_k8sha.reports.lint.problems import report_of
+    from pytest_k8sha.reports.ownership.selection import Selection
+
+    model, _ = report_of(run_linter(paths, namespaces[0] if len(namespaces) == 1 else "").findings)
+    return replace(model, selection=Selection.of((), namespaces))
+
+
+def _finding(reference: str, model: ReportModel) -> Offender | None:
+    """Returns the finding with this id, or the only finding of this check. Raises `UsageError`."""
+    from pytest_k8sha.reports.findings import all_inconclusive_subjects, identify, index, offenders
+
+    matching = index(
+        o
+        for o in offenders(model)
+        # The last one is the id that the finding would have without a cause code.
+        if reference in {o.id, o.check, identify(o.check, o.cluster, o.name, o.cause)}
+    )
+    matching = matching or {
+        o.id: o for o in all_inconclusive_subjects(model) if reference in {o.id, o.check}
+    }
+    if len(matching) > 1:
+        ids = " ".join(list(matching)[:LISTED])
+        raise UsageError(
+            f"the check has {len(matching)} findings",
+            value=reference,
+            remedy=f"name them by id: {ids}",
+        )
+
+    _require_subjects(reference, matching.values())
+    return next(iter(matching.values()), None)
+
+
+def _require_subjects(reference: str, findings: Iterable[Offender]) -> None:
+    """Raises `UsageError` for a failure without a subject, which no exception can accept."""
+    if not all(offender.subject for offender in findings):
+        raise UsageError(
+            "this failure has no subject, and the rest of the test did not run",
+            value=reference,
+            remedy="mark the test with pytest.mark.xfail",
+        )
+
+
+def _for_problems(
+    reference: str, model: ReportModel, terms: dict[str, Any], *, all_namespaces: bool
+) -> list[Rule]:
+    """Returns the exceptions for a problem or cause. Existing ones are renewed only if everything is accepted already,
+    so that they keep their reasons."""
+    from pytest_k8sha.reports.exceptions import rule_for, rule_for_problems
+    from pytest_k8sha.reports.problems import problems
+    from pytest_k8sha.reports.problems.problem_lookup import matching, unknown
+
+    everything = problems(model)
+    selection = model.selection
+    groups: dict[tuple[str, ...], list[Problem]] = {}
+    for problem in matching(reference, everything):
+        is_cause = reference.lower() == problem.cause
+        if is_cause and not selection.includes(problem.namespace, problem.team):
+            continue  # a filtered report also has the problems of the whole cluster
+
+        _require_subjects(reference, problem.findings)
+        if is_cause and all_namespaces:
+            scope = ("namespace", "*")
+        elif is_cause and problem.namespace and not selection.teams:  # teams can share a namespace
+            scope = ("namespace", problem.namespace)
+        else:
+            scope = ("object", problem.object)
+        groups.setdefault((problem.cause, problem.cluster, *scope), []).append(problem)
+
+    if not groups:
+        where = f" in {selection}" if selection else ""
+        kind = f"the record has no such finding or problem{where}"
+        raise unknown(reference, everything, kind=kind)
+
+    open_groups = {}
+    for key, group in groups.items():
+        if not all(problem.accepted for problem in group):
+            open_groups[key] = group
+
+    rules = []
+    for (_, _, field, value), group in (open_groups or groups).items():
+        # An exception for the caller would replace the one for another of its calls.
+        is_call = field == "object" and group[0].call
+        # One for the cause would cover every later break of the chart.
+        is_chart = chart_versions.of(group[0].findings[0])
+        if is_call or is_chart:
+            for problem in group:
+                rules += [rule_for(finding, model, **terms) for finding in problem.findings]
+        else:
+            rules.append(rule_for_problems(group, **{field: value}, **terms))
+    return rules
+
+
+def _list(findings: list[Offender], *, as_json: bool) -> None:
+    """Prints the findings with their ids, the most severe first."""
+    from pytest_k8sha.reports.findings import index
+    from pytest_k8sha.reports.model import severity_rank
+
+    findings = sorted(
+        index(findings).values(), key=lambda o: (-severity_rank(o.severity), o.check, o.cluster)
+    )
+    if as_json:
+        console.dump([asdict(offender) for offender in findings])
+        return
+
+    for offender in findings:
+        console.say(f"{offender.id}  {offender.severity or 'unrated':<8}  {_text(offender)}")
+
+    if not findings:
+        console.say("the record has no unaccepted findings")
+
+
+def _text(offender: Offender) -> str:
+    from pytest_k8sha.reports.findings import INCONCLUSIVE
+
+    check = f"{offender.check} is inconclusive" if offender.code == INCONCLUSIVE else offender.check
+    text = f"{check} on {offender.cluster or 'no cluster'}: {offender.subject}: {offender.seen}"
+    return " ".join(text.split())[:300]
+
+
+def _date(text: str | None) -> date:
+    """Parses ``--until``. Raises `UsageError` for an invalid date or one in the past."""
+    from pytest_k8sha.core import clock
+
+    try:
+        day = date.fromisoformat(_required("--until", text))
+    except ValueError as error:
+        raise UsageError("--until takes a date", value=text, allowed=["2027-12-31"]) from error
+
+    today = clock.wall().date()
+    if day < today:
+        raise UsageError(
+            "--until is in the past", value=text, remedy=f"name {today} or a later day"
+        )
+    return day
+
+
+def _required(option: str, value: str | None) -> str:
+    if not value or not value.strip():
+        raise UsageError(f"an exception needs {option}", remedy="add --until DATE --reason TEXT")
+    return value.strip()
+
+
+def _user() -> str:
+    """Returns the name of the current user, who is the default owner of an exception."""
+    import getpass
+
+    try:
+        return getpass.getuser()
+    except (KeyError, OSError) as error:
+        problem = "an exception needs an owner, and the current user has no name"
+        raise UsageError(problem, remedy="add --owner NAME") from error

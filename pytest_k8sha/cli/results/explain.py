@@ -1,0 +1,258 @@
+"""``k8sha explain``: describes a check or a problem, and how to fix it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Any
+
+import click
+
+from pytest_k8sha.cli import catalog, console, options
+from pytest_k8sha.cli.results import recorded_run
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.reports import searches
+from pytest_k8sha.reports.fixes import fix_plan, fix_text
+from pytest_k8sha.reports.model import ReportModel
+from pytest_k8sha.reports.problems import Problem, problem_lookup, problems
+from pytest_k8sha.reports.problems.cause_table import cause_table
+from pytest_k8sha.reports.screen import wrap
+from pytest_k8sha.rules.catalogue import Catalogue
+from pytest_k8sha.rules.check_index import installed_checks
+
+SHOWN = 20
+"""The most problems that are described in full."""
+_FIELDS = ("title", "severity", "impact", "why", "remedy", "controls")
+
+
+@click.command("explain")
+@click.argument("reference", metavar="CHECK|PROBLEM")
+@click.option(
+    "--checks",
+    "paths",
+    multiple=True,
+    type=click.Path(path_type=Path, exists=True),
+    metavar="PATH",
+    help="A test file or folder with your own checks, which is imported. Not needed if the run has them. Repeatable.",
+)
+@options.teams
+@recorded_run.record_options
+@options.as_json
+@options.debug
+def explain(
+    reference: str,
+    *,
+    paths: tuple[Path, ...],
+    team: tuple[str, ...],
+    namespace: tuple[str, ...],
+    records: tuple[Path, ...],
+    exceptions: Path | None,
+    as_json: bool,
+) -> None:
+    """Explain what is checked, why it matters and how to fix it, with the affected objects and their patches.
+
+    The argument is a check id such as AVL-PDB-001, or a cause or problem id that `k8sha findings` lists. A check or
+    a cause needs no run.
+    """
+    model = ReportModel([], [], [], [])
+    arguments = ""
+    if records or any(recorded_run.DEFAULT.glob("record*.jsonl")):
+        model, arguments = recorded_run.read(records, exceptions, team, namespace)
+
+    everything = problems(model)
+    matches = problem_lookup.matching(reference, everything)
+    checks = _recorded_checks(model)
+    # The catalogue imports the user's test files, so it is read only if the run does not have the answer.
+    if not matches and not _check_named(reference, checks):
+        checks = _catalogue(paths) | checks
+
+    check = _check_named(reference, checks)
+    search_kinds = {kind.cause: kind for kind in searches.KINDS.values()}
+    causes = [*cause_table().causes, *search_kinds]
+    if not (check or matches or reference in causes):
+        kind = "no such check or problem"
+        if not model.runs:
+            kind = f"no such check, and no run in {recorded_run.DEFAULT}"
+        raise problem_lookup.unknown(reference, everything, kind=kind, checks=[*checks, *causes])
+
+    names = [check] if check else _checks_of_cause(reference, matches)
+    described = [checks[name] for name in names if name in checks]
+    if as_json:
+        from pytest_k8sha.reports.formats import json_export
+
+        console.dump({"checks": described, **json_export.problems_as_json(matches, model)})
+        return
+
+    search_kind = (
+        searches.kind_of(matches[0].findings[0]) if matches else search_kinds.get(reference)
+    )
+    if check:
+        lines = [*_describe_check(checks[check]), *_describe_results(check, model)]
+    elif search_kind:
+        lines = list(_describe_search_kind(search_kind))
+    else:
+        lines = list(_describe_cause(reference, described, has_problems=bool(matches)))
+
+    if model.runs and not check and not matches:
+        lines.append("the run has no problem with this cause")
+
+    lines += _describe_problems(matches, model, arguments)
+    for line in lines:
+        console.say(line)
+
+
+def _recorded_checks(model: ReportModel) -> dict[str, dict[str, Any]]:
+    """Returns the description of each check of the run, by id."""
+    checks = {}
+    for group in model.groups:
+        fields = {key: getattr(group.newest, key) for key in _FIELDS}
+        checks[group.name] = {"id": group.name, **fields}
+    return checks
+
+
+def _checks_of_cause(reference: str, matches: Sequence[Problem]) -> list[str]:
+    """Returns the checks that found the problems or, without any, those that can find the cause."""
+    names: list[str] = []
+    for problem in matches:
+        names += problem.checks
+
+    if not names and reference in cause_table().causes:
+        rows = cause_table().causes[reference].checks
+        names = [row.partition(" ")[0] for row in rows]
+    return list(dict.fromkeys(names))
+
+
+def _check_named(reference: str, checks: dict[str, dict[str, Any]]) -> str:
+    """Returns the id of a check, which the user may type in any case. Empty if there is no such check."""
+    for name in checks:
+        if name.lower() == reference.lower():
+            return name
+    return ""
+
+
+def _catalogue(paths: Sequence[Path]) -> dict[str, dict[str, Any]]:
+    """Returns the lint rules, the bundled checks, those of installed systems, and those in ``paths``."""
+    specs = {**installed_checks(), **Catalogue.of(paths).checks}
+    checks = {}
+    for spec in specs.values():
+        entry = spec.as_dict()
+        checks[spec.id] = {key: entry[key] for key in ("id", *_FIELDS)}
+
+    stored = catalog.index()
+    if stored:
+        return {**stored["lint_rules"], **checks}
+
+    from pytest_k8sha.rules.lint import reference
+
+    return reference.descriptions() | checks
+
+
+def _label(name: str) -> str:
+    return f"{name}:".ljust(13)
+
+
+def _describe_check(check: dict[str, Any]) -> Iterator[str]:
+    facts = ", ".join(f"{key} {check[key]}" for key in ("severity", "impact") if check[key])
+    heading = f"{check['id']} ({facts})" if facts else check["id"]
+    yield from wrap(heading)
+
+    verb = "finds" if check["id"].startswith("LNT-") else "checks that"
+    texts = {
+        verb: check["title"],
+        "why": check["why"],
+        "remedy": check["remedy"],
+        "controls": ", ".join(check["controls"]),
+    }
+    for name, text in texts.items():
+        if text:
+            yield from wrap(text, _label(name))
+
+
+def _describe_cause(
+    cause: str, checks: list[dict[str, Any]], *, has_problems: bool
+) -> Iterator[str]:
+    """Describes the first check in full, since it shows the cause, and names the others."""
+    if not checks:
+        return
+
+    first, *others = checks
+    if has_problems:
+        remedy = ""  # each problem has its own, which is more specific
+    else:
+        remedy = cause_table().causes[cause].remedy or first["remedy"]
+
+    yield from _describe_check(first | {"remedy": remedy})
+    for check in others:
+        yield from wrap(f"{check['id']}: {check['title']}", _label("also fails"))
+
+
+def _describe_search_kind(kind: searches.ProblemKind) -> Iterator[str]:
+    yield f"{kind.cause} (severity {kind.severity}, found by a fault search)"
+    yield from wrap(kind.why, _label("why"))
+
+
+def _describe_results(check: str, model: ReportModel) -> Iterator[str]:
+    """Yields the verdict of a check on each cluster of the run."""
+    results = [result for result in (*model.results, *model.absent) if result.name == check]
+    for result in results:
+        where = f" on {result.cluster}" if result.cluster else ""
+        # The problems that follow are the reason for a failure.
+        reason = "" if result.verdict is Verdict.FAILED else f": {result.reason}"
+        yield from wrap(f"{result.verdict}{where}{reason}", _label("result"))
+
+    if model.runs and not results:
+        yield f"{_label('result')}the run did not include this check"
+
+
+def _describe_problems(
+    problems: Sequence[Problem], model: ReportModel, arguments: str
+) -> Iterator[str]:
+    first_with_remedy: dict[str, Problem] = {}
+    for problem in problems[:SHOWN]:
+        remedy = problem.remedy
+        first = first_with_remedy.setdefault(remedy, problem)
+        if problem.call and first is not problem:
+            remedy = f"the same as for {first.id}"
+
+        yield ""
+        yield from _describe_problem(problem, remedy, model)
+
+    if len(problems) > SHOWN:
+        yield f"\nand {len(problems) - SHOWN:,} more: `k8sha findings{arguments}` lists them"
+    if problems:
+        yield f"\nto accept one: k8sha accept ID --until DATE --reason TEXT{arguments}"
+
+
+def _describe_problem(problem: Problem, remedy: str, model: ReportModel) -> Iterator[str]:
+    """Yields the title of a problem, its facts, its findings, its remedy and its patch."""
+    yield from wrap(problem.title, suffix=f" [{problem.id}]")
+
+    facts: list[str] = ["suggestion" if problem.suggestion else problem.label]
+    if problem.severity:
+        facts.append(problem.severity)
+    if problem.call:
+        facts.append(f"caller {problem.object}")
+    if problem.cluster:
+        facts.append(f"cluster {problem.cluster}")
+    if problem.team:
+        facts.append(f"team {problem.team}")
+    facts += [f"cause {problem.cause}", f"since {problem.since[:10]}"]
+    yield from wrap("; ".join(facts), "  ")
+
+    for finding in problem.findings[:SHOWN]:
+        text = ": ".join(part for part in (finding.check, finding.subject, finding.seen) if part)
+        accepted = f" (accepted {finding.accepted})" if finding.accepted else ""
+        yield from wrap(text + accepted, "  - ")
+    if len(problem.findings) > SHOWN:
+        yield f"  - and {len(problem.findings) - SHOWN:,} more findings, which --json lists"
+
+    if remedy:
+        yield from wrap(remedy, "  remedy: ")
+    if problem.no_fix_reason:
+        yield from wrap(problem.no_fix_reason, "  no patch: ")
+    if problem.replay:
+        yield f"  {fix_text.replay_line(problem)}"
+
+    for step in fix_plan.plan([problem], model).steps:
+        for line in fix_plan.change_lines(step):
+            yield f"  {line}"

@@ -1,0 +1,211 @@
+"""``k8sha report``: the report from the records of one run or of many."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from pytest_k8sha.cli import console, options
+from pytest_k8sha.cli.audits.evidence import controls_option
+from pytest_k8sha.cli.results import recorded_run
+from pytest_k8sha.core.errors import UsageError
+
+if TYPE_CHECKING:
+    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
+
+
+@click.command("report")
+@click.argument(
+    "records", nargs=-1, required=True, type=click.Path(path_type=Path), metavar="RECORD…"
+)
+@click.option(
+    "-o",
+    "--out",
+    type=click.Path(path_type=Path, file_okay=False),
+    help="The folder for index.html.",
+)
+@click.option(
+    "--compare",
+    "earlier",
+    multiple=True,
+    type=click.Path(path_type=Path),
+    metavar="EARLIER",
+    help="The record of an earlier run to compare with. Repeatable, for the shards of one run.",
+)
+@click.option(
+    "--pdf",
+    "with_pdf",
+    is_flag=True,
+    help="Also write report.pdf (for a run: its summary). Needs Chromium.",
+)
+@controls_option
+@options.exceptions
+@options.teams
+@options.exports
+@click.option("--details", is_flag=True, help="Print the result in full, instead of on one screen.")
+@options.as_json
+@options.debug
+def report(
+    records: tuple[Path, ...],
+    *,
+    out: Path | None,
+    earlier: tuple[Path, ...],
+    exceptions: Path | None,
+    team: tuple[str, ...],
+    namespace: tuple[str, ...],
+    sarif: Path | None,
+    junit: Path | None,
+    with_pdf: bool,
+    controls_file: Path | None,
+    details: bool,
+    as_json: bool,
+    openreports: Path | None = None,
+    dot: Path | None = None,
+) -> None:
+    """Generate index.html from RECORDs: files, or folders that hold a record.
+
+    Records of several runs and shards are merged. Without -o, index.html is written next to the first record. The exit
+    code is 0 when the report was written, whatever the verdicts. The record of a drill produces the drill's report.
+    """
+    from pytest_k8sha.cli.results import damaged_records
+    from pytest_k8sha.reports import as_json as data
+    from pytest_k8sha.reports import drill, html, load, make, screen, terminal
+    from pytest_k8sha.reports.comparison.compare import compare
+    from pytest_k8sha.reports.exceptions import apply
+    from pytest_k8sha.reports.formats import exports, pdf
+    from pytest_k8sha.reports.ownership import teams
+
+    current_files = recorded_run.record_files(records)
+    earlier_files = recorded_run.record_files(earlier)
+    if with_pdf:
+        pdf.browser()  # without one, it raises before anything is written
+
+    result = drill.load(current_files)
+    if result:
+        if exceptions:
+            raise UsageError(
+                "--exceptions does not apply to a drill, whose verdict is the recorded one"
+            )
+
+        if team or namespace or sarif or junit or openreports or dot:
+            problem = (
+                "--team, --namespace, --sarif, --junit, --openreports and "
+                "--dot do not apply to the report of a drill"
+            )
+            raise UsageError(problem)
+
+        folder = out or current_files[0].parent
+        _drill_report(
+            result, earlier_files, folder, controls_file, with_pdf=with_pdf, as_json=as_json
+        )
+        return
+
+    if controls_file:
+        raise UsageError(
+            "--controls applies to the report of a drill, and the records contain no drill"
+        )
+
+    exceptions_file = options.read_exceptions(exceptions)
+    model = teams.select(load(current_files), team, namespace)
+    earlier_model = load(earlier_files) if earlier_files else None
+    accepted = None
+    if exceptions_file:
+        path, rules = exceptions_file
+        accepted = apply(model, rules, str(path))
+
+    folder = out or current_files[0].parent
+    page = make(current_files, folder, model=model, earlier=earlier_files, exceptions=accepted)
+    exports.write(model, sarif=sarif, junit=junit, openreports=openreports, dot=dot)
+    printed = {}
+    if with_pdf:
+        comparison = compare(model, earlier_model) if earlier_model else None
+        summary_page = html.render_summary(model, comparison)
+        pdf_file = pdf.write(summary_page, page.with_name("report.pdf"))
+        printed["pdf"] = str(pdf_file.resolve())
+
+    digests = list(model.digests)
+    if earlier_model:
+        digests += earlier_model.digests
+
+    if as_json:
+        damaged_records.warn(digests)
+        console.dump(
+            {"page": str(page.resolve()), **printed, **data(model, earlier_model, accepted)}
+        )
+        return
+
+    warnings = damaged_records.warnings(digests)
+    if not details:  # the result counts the damaged records
+        warnings = [screen.cut(line, 4) for line in warnings[:2]]
+
+    for line in warnings:
+        console.note(line)
+
+    closing = [f"report: {path}" for path in (page.resolve(), *printed.values())]
+    arguments = recorded_run.arguments(records, exceptions, team, namespace)
+    overview = terminal.Overview(model, earlier_model, accepted, arguments, closing)
+    lines = overview.details() if details else overview.all_lines()
+    for line in lines:
+        console.say(line)
+
+
+def _drill_report(
+    result: DrillResult,
+    before: list[Path],
+    out: Path,
+    controls_file: Path | None,
+    *,
+    with_pdf: bool,
+    as_json: bool,
+) -> None:
+    """Writes the report of a drill to ``out``, and prints its outcome. ``before`` has an earlier drill's records."""
+    from pytest_k8sha.cli.results import damaged_records
+    from pytest_k8sha.reports import controls, drill, html
+    from pytest_k8sha.reports.comparison import drill_changes
+    from pytest_k8sha.reports.formats import pdf
+
+    earlier = drill.load(before)
+    if before and earlier is None:
+        raise UsageError("--compare names a record without a drill", value=str(before[0]))
+
+    damaged_records.warn([*result.records, *(earlier.records if earlier else ())])
+    page = drill.render(result, earlier=earlier, mapping=controls.load(controls_file))
+    paths = {"page": html.write(page, out).resolve()}
+    if with_pdf:
+        paths["pdf"] = pdf.write(page, out / "report.pdf").resolve()
+
+    changes = drill_changes.compare(earlier, result) if earlier else None
+    if as_json:
+        objectives = [objective.model_dump(mode="json") for objective in result.objectives.values()]
+        outcome = result.end.model_dump(mode="json") | {
+            "verdict": result.verdict,
+            "objectives": objectives,
+        }
+        if changes:
+            outcome["changes"] = asdict(changes)
+        console.dump(
+            {
+                **paths,
+                "drill": result.id,
+                "name": result.plan.name,
+                "intact": result.intact,
+                **outcome,
+            }
+        )
+        return
+
+    content = drill.DrillReport(result)
+    console.say(" ".join([f"Drill {result.plan.name}. {content.headline}.", *content.warnings]))
+    for line in result.end.diagnosis_lines:
+        console.say(line)
+
+    if earlier and changes:
+        console.say(f"Compared with {content.other_run(earlier)}:")
+        for line in changes.lines():
+            console.say(f"  {line}")
+
+    for path in paths.values():
+        console.say(f"report: {path}")

@@ -1,0 +1,62 @@
+"""``k8sha summary``: prints the failures for the summary page of a CI job."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+
+from pytest_k8sha.cli import console, options
+from pytest_k8sha.core.errors import K8shaError
+
+
+@click.command("summary")
+@click.argument("junit", type=click.Path(path_type=Path, dir_okay=False), metavar="JUNIT.XML")
+@options.debug
+def summary(junit: Path) -> None:
+    """Print the results of a JUnit file as Markdown, for the summary page of a CI job.
+
+    `pytest --junitxml JUNIT.XML` writes that file. If its folder has the record of the run, the problems to fix come
+    first, and the output of the tests is folded. The exit code is 0 whatever the results.
+    """
+    from pytest_k8sha.reports.formats import junit as results
+
+    heading, _, tests = results.markdown(results.read(junit)).rstrip().partition("\n")
+    overview = "\n".join(_overview(junit.parent))
+    if overview:
+        folded = (
+            f"\n<details><summary>Failed and skipped tests</summary>\n{tests}\n\n</details>"
+            if tests
+            else ""
+        )
+        tests = f"\n{results.code_block(overview)}\n{folded}"
+
+    console.say(f"{heading}\n{tests}".rstrip())
+
+
+def _overview(folder: Path) -> list[str]:
+    """Returns the terminal result of the run in a folder, or nothing if it has no results that can be read."""
+    from pytest_k8sha.reports import load
+    from pytest_k8sha.reports.exceptions import apply
+    from pytest_k8sha.reports.terminal import Overview, arguments_for
+
+    records = sorted(folder.glob("record*.jsonl"))
+    if not records:
+        return []
+
+    try:
+        model = load(records)
+        exceptions_file = options.read_exceptions(None)
+    except K8shaError as error:
+        console.note(f"the summary has no problem list: {error}")
+        return []
+
+    accepted = None
+    if exceptions_file:
+        path, rules = exceptions_file
+        accepted = apply(model, rules, str(path))
+
+    overview = Overview(model, exceptions=accepted, arguments=arguments_for([folder]))
+    if model.results or model.missing:
+        return overview.all_lines()
+    return []

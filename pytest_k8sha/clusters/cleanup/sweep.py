@@ -1,0 +1,224 @@
+"""Deletes what a run created on a cluster that outlives it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.cleanup import volume_cleanup
+from pytest_k8sha.core.errors import ApiError, K8shaError, WaitTimeout
+from pytest_k8sha.core.model import LABEL_RUN
+from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.core.safety.guard import Target, escape
+from pytest_k8sha.core.wait import eventually
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
+
+GONE_DEADLINE = 120.0
+"""Seconds to wait for deleted objects to disappear. Namespaces are slow (see `pytest_k8sha.clusters.cluster`)."""
+
+BACKGROUND_DELETIONS: ExtensionPoint[tuple[str, str]] = ExtensionPoint(
+    "AddOn.background_deletions", tuple
+)
+EARLY_DELETIONS: ExtensionPoint[tuple[str, str]] = ExtensionPoint("AddOn.early_deletions", tuple)
+
+_NAMESPACES = "/api/v1/namespaces"
+
+
+def _is_kubernetes_own(group: str) -> bool:
+    """Returns whether an API group is built into Kubernetes. Other groups have their own domain."""
+    return "." not in group or group.endswith(".k8s.io")
+
+
+def _is_deleted_early(path: str) -> bool:
+    target = Target.of(path)
+    return (target.group, target.resource) in list(EARLY_DELETIONS)
+
+
+class Sweep:
+    """Deletes every object of one run from one cluster.
+
+    The order is: the kinds in `EARLY_DELETIONS`, the objects outside the run's namespaces, and the namespaces.
+    Deleted objects are appended to ``removed``, and failures to ``remains``.
+
+    With ``ending`` it does not wait for namespaces (at least 5 s) that hold only built-in kinds, because no third-party
+    controller can block those. Their names are appended to that list.
+    """
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        removed: list[str],
+        remains: list[str],
+        *,
+        dry_run: bool,
+        ending: list[str] | None = None,
+    ) -> None:
+        self._ending = ending
+        self._cluster = cluster
+        self._removed = removed
+        self._remains = remains
+        self._dry_run = dry_run
+        self._query = {"labelSelector": f"{LABEL_RUN}={cluster.run.id}"}
+        self._kept_namespaces: set[str] = set()
+
+    def run(self, paths: Iterable[str]) -> None:
+        """Deletes all objects with the run's label in the collections that contain the object ``paths``."""
+        collections = dict.fromkeys(path.rsplit("/", 1)[0] for path in paths)
+        only_built_in = not any(map(self._may_have_custom_resources, collections))
+        namespaces = set()
+        if _NAMESPACES in collections:
+            namespaces = {str(item["metadata"]["name"]) for item in self._items(_NAMESPACES)}
+
+        early = [path for path in collections if _is_deleted_early(path)]
+        self._delete_early(early)
+
+        deleting: list[str] = []
+        for path in sorted(collections, key=lambda path: path == _NAMESPACES):
+            namespace = Target.of(path).namespace
+            if namespace in namespaces:
+                continue  # deleted with its namespace
+            if path in early or namespace in self._kept_namespaces:
+                continue
+
+            try:
+                deleted = self._delete_in_collection(path)
+            except K8shaError as error:
+                self._remains.append(f"{path} on {self._cluster.name}: {error}")
+                continue
+
+            if deleted:
+                deleting.append(path)
+
+        for path in deleting:
+            if path == _NAMESPACES and only_built_in and self._ending is not None:
+                self._ending += sorted(namespaces)
+                continue
+
+            try:
+                self._wait_until_empty(path)
+            except K8shaError as error:
+                self._remains.append(
+                    f"{path} on {self._cluster.name}: {error}{self._why_stuck(path)}"
+                )
+
+    def _may_have_custom_resources(self, path: str) -> bool:
+        """Whether a collection may still have custom resources of the run. A chaos experiment, say, is gone by now."""
+        if _is_kubernetes_own(Target.of(path).group):
+            return False
+        if self._ending is None:  # every namespace is awaited anyway
+            return True
+
+        try:
+            return bool(self._items(path))
+        except K8shaError:
+            return True
+
+    def _delete_early(self, paths: Iterable[str]) -> None:
+        """Deletes the objects whose finalizers need other objects, and waits until they are gone."""
+        for path in paths:
+            try:
+                if self._delete_in_collection(path):
+                    self._wait_until_empty(path)
+            except K8shaError as error:
+                problem = f"{path} on {self._cluster.name}: {error}"
+
+                # Without the Secrets in the namespace, a controller may never finish the deletion.
+                namespace = Target.of(path).namespace
+                if namespace:
+                    self._kept_namespaces.add(namespace)
+                    problem += (
+                        f"; namespace {namespace} is kept, because the deletion needs its objects"
+                    )
+                self._remains.append(problem)
+
+    def _wait_until_empty(self, path: str) -> None:
+        eventually(
+            lambda: not self._items(path),
+            what=f"{path} has no objects of the run left",
+            timeout=GONE_DEADLINE,
+        )
+
+    def _items(self, path: str) -> list[dict[str, Any]]:
+        """Lists the objects with the run's label in a collection, except the namespaces that are kept."""
+        items: list[dict[str, Any]] = []
+        with ApiError.suppress(404):  # the kind itself is gone, with its CustomResourceDefinition
+            items = self._cluster.client.request("GET", path, query=self._query).get("items") or []
+
+        if path == _NAMESPACES:
+            return [item for item in items if item["metadata"]["name"] not in self._kept_namespaces]
+        return items
+
+    def _delete_in_collection(self, path: str) -> bool:
+        """Deletes the run's objects in one collection, and returns whether there is something to wait for."""
+        target = Target.of(path)
+        items = self._items(path)
+
+        # A foreground deletion would remove the dependents that the finalizers of an early deletion need.
+        policy = (
+            "Background"
+            if (target.group, target.resource) in [*BACKGROUND_DELETIONS, *EARLY_DELETIONS]
+            else "Foreground"
+        )
+        denied: dict[str, ApiError] = {}
+        for item in items:
+            meta = item["metadata"]
+            name = str(meta["name"])
+            namespace = str(meta.get("namespace", ""))
+            qualified = f"{namespace}/{name}" if namespace else name
+            self._removed.append(f"{target.resource} {qualified} on {self._cluster.name}")
+            if self._dry_run or meta.get("deletionTimestamp"):
+                continue
+
+            # The label proves that the run owns the object, and the UID that it was not replaced since.
+            self._cluster.guard.own.add((target.group, target.resource, qualified))
+            options = {
+                "apiVersion": "v1",
+                "kind": "DeleteOptions",
+                "preconditions": {"uid": meta["uid"]},
+                "propagationPolicy": policy,
+            }
+            client = self._cluster.client
+            try:
+                if path == _NAMESPACES:
+                    volume_cleanup.release_all(client, name)
+                volume_cleanup.release(client, target.group, target.resource, item)
+                client.request("DELETE", f"{path}/{escape(name)}", body=options)
+            except ApiError as error:
+                if error.status == 403 and path == _NAMESPACES:
+                    denied[name] = error
+                # 404: it is gone already. 409: another object has its name by now.
+                elif error.status not in {404, 409}:
+                    raise
+
+        if denied:
+            self._await_cascade(denied)
+
+        return bool(items) and not self._dry_run
+
+    def _await_cascade(self, denied: dict[str, ApiError]) -> None:
+        """Waits for the other namespaces, and raises the denial of one that is then still not being
+        deleted.
+
+        An operator may deny the deletion of a namespace that it deletes with its parent.
+        """
+        with suppress(WaitTimeout):  # the caller reports namespaces that are stuck
+            eventually(
+                lambda: all(
+                    item["metadata"]["name"] in denied for item in self._items(_NAMESPACES)
+                ),
+                what="the deleted namespaces are gone",
+                timeout=GONE_DEADLINE,
+            )
+        for meta in (item["metadata"] for item in self._items(_NAMESPACES)):
+            if meta["name"] in denied and not meta.get("deletionTimestamp"):
+                raise denied[meta["name"]]
+
+    def _why_stuck(self, path: str) -> str:
+        """Returns what blocks the deletion of each namespace, as the end of a message."""
+        if path != _NAMESPACES:
+            return ""
+        names = [str(item["metadata"]["name"]) for item in self._items(path)]
+        return "; " + "; ".join(f"{name}: {self._cluster.remains(name)}" for name in names)

@@ -1,0 +1,170 @@
+"""Caches the list of each kind for read-only checks, so that all checks together list each kind once."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Hashable
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from pytest_k8sha.clusters.usage.source import UsageSource
+from pytest_k8sha.core import clock, fast_json
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.objects import controller
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.runtime import garbage_collection
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.kube.listing.summaries import Summaries
+
+Objects = list[dict[str, Any]]
+T = TypeVar("T")
+
+
+@dataclass
+class Snapshot:
+    """The lists of one cluster, fetched on first use and then cached. Call `forget` after a change."""
+
+    client: Client
+    turn: int = 0
+    """How often the cache was cleared. A change means that earlier results may be stale."""
+    usage_source: UsageSource = field(default_factory=UsageSource, kw_only=True)
+    listed_at: dict[tuple[str, str], float] = field(default_factory=dict)
+    """The Unix time of each cached list, by API version and kind."""
+    summaries: dict[tuple[str, str], Summaries] = field(default_factory=dict)
+    """What remains of the lists that are too large or too sensitive to cache."""
+    _lists: dict[tuple[str, str], dict[str, Objects]] = field(default_factory=dict)
+    _lock: threading.Lock = field(default_factory=threading.Lock)
+    _derived: dict[Hashable, Any] = field(default_factory=dict)
+    _large: dict[Hashable, Any] = field(default_factory=dict)
+
+    def list(self, api_version: str, kind: str, namespace: str = "") -> Objects:
+        """All objects of a kind, in every namespace or in one. Do not change what it returns.
+
+        The ``managedFields`` of pods and of the group ``apps`` lack ``fieldsV1``, which is half of their size. Pods
+        with a controller have none."""
+        with self._lock:
+            key = (api_version, kind)
+            if key not in self._lists:
+                self.listed_at[key] = clock.epoch()
+                compact = Compactor(api_version, kind)
+                with garbage_collection.paused():
+                    by_namespace = {
+                        "": self.client.resource(api_version, kind).list(each_page=compact)
+                    }
+
+                for item in by_namespace[""]:
+                    name = item["metadata"].get("namespace")
+                    if name:
+                        by_namespace.setdefault(name, []).append(item)
+                self._lists[key] = by_namespace
+            return self._lists[key].get(namespace, [])
+
+    def of_kind(self, group: str, kind: str) -> Objects:
+        """As `list`, in the preferred version. Empty, without a request, if the kind is not served."""
+        served = next(
+            (k for k in self.client.discovery.preferred if (k.group, k.kind) == (group, kind)), None
+        )
+        return self.list(served.api_version, kind) if served else []
+
+    def cached(self, api_version: str, kind: str) -> Objects | None:
+        """Returns the cached list of a kind, or None. Never sends a request or waits for one."""
+        return self._lists.get((api_version, kind), {}).get("")
+
+    @property
+    def read_only(self) -> bool:
+        """Whether a bundled check is observing an existing cluster. One list then serves all; other callers may
+        poll."""
+        return self.client.retries.enabled and self.client.guard.ceiling is Impact.OBSERVE
+
+    def current(self, api_version: str, kind: str, namespace: str = "") -> Objects:
+        """Like `list` in a read-only run. Otherwise, and for a user with only namespaced permissions, queries the
+        server."""
+        if self.read_only:
+            try:
+                return self.list(api_version, kind, namespace)
+            except ApiError as error:
+                if error.status != 403 or not namespace:
+                    raise
+
+        return self.client.resource(api_version, kind).list(namespace)
+
+    def namespace(self, name: str) -> dict[str, Any]:
+        """Returns a namespace, in a read-only run from the cached list if there is one. Raises `ApiError`."""
+        listed = (self.cached("v1", "Namespace") if self.read_only else None) or ()
+        cached = next((item for item in listed if item["metadata"]["name"] == name), None)
+        return cached or self.client.resource("v1", "Namespace").get(name)
+
+    def derived(self, key: Hashable, compute: Callable[[], T], *, large: bool = False) -> T:
+        """Returns the result of ``compute``. A read-only run caches it under ``key``. Errors are not cached.
+        A ``large`` result is only kept until `release`, so it should be computed from what is cached."""
+        if not self.read_only:
+            return compute()
+        cache = self._large if large else self._derived
+        value: T = cache[key] if key in cache else cache.setdefault(key, compute())
+        return value
+
+    def once(self, key: Hashable, read: Callable[[], T]) -> T:
+        """Like `derived`, but cached in every run, as the lists are."""
+        if key not in self._derived:
+            self._derived[key] = read()
+        value: T = self._derived[key]
+        return value
+
+    def release(self) -> None:
+        """Drops the large results of `derived`."""
+        self._large = {}
+
+    def forget(self) -> None:
+        """Clears the cache."""
+        with self._lock:
+            self._lists.clear()
+            self.summaries.clear()
+            self._derived.clear()
+            self.release()
+            self.turn += 1
+
+
+class Compactor:
+    """Reduces the pages of one list. Equal parts of their objects become one: the pods of a workload hardly differ."""
+
+    def __init__(self, api_version: str = "", kind: str = "") -> None:
+        self._has_pods = (api_version, kind) == ("v1", "Pod")
+        self._keep_fields = not self._has_pods and api_version != "apps/v1"
+        self._parts: dict[str | bytes, Any] = {}
+        self._repeated: dict[str | bytes, Any] = {}
+
+    def __call__(self, page: Objects) -> None:
+        if not self._keep_fields:
+            for item in page:
+                if self._has_pods and controller(item):
+                    item["metadata"].pop("managedFields", None)
+                for entry in item["metadata"].get("managedFields") or ():
+                    entry.pop("fieldsV1", None)
+
+        if len(page) >= 100:
+            for item in page:
+                self._share(item)
+
+        # The other parts are unlikely to be on the next page.
+        self._parts = self._repeated
+        self._repeated = {}
+
+    def _share(self, parent: Any) -> None:
+        """Replaces each string, map and list below ``parent`` with an equal one that was seen
+        before.
+        """
+        parts = self._parts
+        for key, value in parent.items() if type(parent) is dict else enumerate(parent):
+            is_text = type(value) is str
+            if is_text or type(value) in {dict, list}:
+                content = value if is_text else fast_json.fingerprint(value)
+                first = parts.setdefault(content, value)
+                if first is not value:
+                    parent[key] = self._repeated[content] = first
+                elif not is_text:
+                    # orjson gives these a larger table than they need.
+                    if type(value) is dict and len(value) > 8:
+                        value = parent[key] = parts[content] = dict(value.items())
+                    self._share(value)

@@ -1,0 +1,189 @@
+"""Running a command in a container through the ``exec`` subresource."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Sequence
+from contextlib import closing
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube.transport.connection import warm
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError, TransportError
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.kube.client import Client
+
+
+ERROR_CHANNEL = 3
+"""Where the server sends the final Status (remotecommand protocol v4 and v5)."""
+
+
+@dataclass(frozen=True)
+class Executed:
+    """The result of a command in a container. It is true if the exit code is 0, even without any output.
+
+    For example::
+
+        archive = cluster.execute("deployment/shop", "tar -c /data")
+        assert archive, archive.stderr
+        Path("data.tar").write_bytes(archive.stdout_bytes)
+    """
+
+    code: int
+    stdout: str
+    stderr: str
+    stdout_bytes: bytes = field(default=b"", repr=False, compare=False)
+    """The exact output. In ``stdout``, bytes that are not UTF-8 are replaced."""
+
+    def __bool__(self) -> bool:
+        return self.code == 0
+
+
+def execute(
+    client: Client,
+    pod: str,
+    namespace: str,
+    command: Sequence[str],
+    *,
+    container: str = "",
+    stdin: bytes = b"",
+    timeout: float = 30.0,
+) -> Executed:
+    """Runs ``command`` (no shell) and returns its outputs and exit code. ``timeout`` is for the whole, in seconds.
+
+    Raises `ApiError` when the server refuses, `TransportError` (timeout) when the command does not end in time, and
+    `TransportError` (truncated) when the connection ended without the status that carries the exit code.
+    """
+    warm()  # outside the timeout
+    deadline = clock.Deadline(timeout)
+    socket, path = connect(
+        client, pod, namespace, command, container=container, stdin=bool(stdin), timeout=timeout
+    )
+    with closing(socket):
+        if stdin:
+            socket.write_stdin(stdin)
+            if socket.subprotocol == "v5.channel.k8s.io":  # only v5 can signal the end of the input
+                socket.close_channel(0)
+        out, err, status = _listen(socket, deadline, command[0], path)
+
+    return Executed(
+        exit_code(status, path), out.decode("utf-8", "replace"), err.decode("utf-8", "replace"), out
+    )
+
+
+def upload(
+    client: Client,
+    pod: str,
+    namespace: str,
+    command: Sequence[str],
+    chunks: Iterable[bytes],
+    *,
+    container: str = "",
+    timeout: float,
+) -> Executed:
+    """Like `execute`, but streams ``chunks`` to the standard input. The command must print little, and must know how
+    many bytes to read: older servers cannot signal the end of the input."""
+    from websocket import WebSocketException
+
+    deadline = clock.Deadline(timeout)
+    socket, path = connect(
+        client, pod, namespace, command, container=container, stdin=True, timeout=timeout
+    )
+    with closing(socket):
+        for chunk in chunks:
+            if deadline.passed:
+                raise TransportError(
+                    "timeout", method="EXEC", path=path, cause=f"no end after {timeout:g} s"
+                )
+
+            try:
+                socket.write_stdin(chunk)
+            except (WebSocketException, OSError):
+                break  # the command may have exited, and its status says why
+        out, err, status = _listen(socket, deadline, command[0], path)
+
+    return Executed(
+        exit_code(status, path), out.decode("utf-8", "replace"), err.decode("utf-8", "replace"), out
+    )
+
+
+def connect(
+    client: Client,
+    pod: str,
+    namespace: str,
+    command: Sequence[str],
+    *,
+    container: str,
+    stdin: bool,
+    timeout: float,
+) -> tuple[Any, str]:
+    """Starts a command and returns the connection to it, with the path for messages. Raises as `Client.socket`."""
+    path = f"/api/v1/namespaces/{namespace}/pods/{pod}/exec"
+    query = {
+        "command": list(command),
+        "stdout": "true",
+        "stderr": "true",
+        "stdin": str(stdin).lower(),
+        "tty": "false",
+    }
+    if container:
+        query["container"] = container
+    return client.socket(path, query=query, timeout=timeout), path
+
+
+def _listen(
+    socket: Any, deadline: clock.Deadline, command: str, path: str
+) -> tuple[bytes, bytes, bytes]:
+    """Reads both outputs and the status, which the server sends last. It need not close the connection then: some leave
+    that to the client when the command could not be started."""
+    from websocket import WebSocketException, WebSocketTimeoutException
+
+    out = bytearray()
+    err = bytearray()
+    status = bytearray()
+    ended = False
+    while not (status or ended):
+        # One more iteration reads the data that arrived as the connection closed.
+        ended = not socket.is_open()
+        try:
+            socket.update(timeout=min(1.0, deadline.left))
+            for channel, kept in ((ERROR_CHANNEL, status), (1, out), (2, err)):
+                kept += socket.take(channel)
+        except WebSocketTimeoutException:
+            pass  # an incomplete frame; the deadline below handles it
+        except (WebSocketException, OSError) as error:
+            raise TransportError("reset", method="EXEC", path=path, cause=str(error)) from error
+
+        if deadline.passed and not status:
+            cause = f"{command} did not exit within {deadline.seconds:g} s"
+            raise TransportError("timeout", method="EXEC", path=path, cause=cause)
+
+    return bytes(out), bytes(err), bytes(status)
+
+
+def exit_code(raw: bytes, path: str) -> int:
+    """The exit code from the Status that ends an exec. Raises `TransportError` (truncated) when there is none, and
+    `ApiError` when the command never ran."""
+    try:
+        status = json.loads(raw)
+    except ValueError as error:
+        cause = "the connection ended without the status that carries the exit code"
+        raise TransportError("truncated", method="EXEC", path=path, cause=cause) from error
+
+    if status.get("status") == "Success":
+        return 0
+
+    for cause in (status.get("details") or {}).get("causes") or []:
+        if cause.get("reason") == "ExitCode":
+            return int(cause["message"])
+
+    # The command never ran, such as an executable that is not there.
+    raise ApiError(
+        500,
+        method="EXEC",
+        path=path,
+        reason=status.get("reason", ""),
+        message=status.get("message", ""),
+    )

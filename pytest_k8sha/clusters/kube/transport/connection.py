@@ -1,0 +1,314 @@
+"""How requests reach the server of a kubeconfig: its address, the authorities that it trusts, the proxy.
+
+The package ``kubernetes`` takes longer to import than a check takes to run, so it is loaded only for an ``ApiClient``.
+"""
+
+from __future__ import annotations
+
+import ssl
+import threading
+from base64 import b64decode, b64encode
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from functools import cache
+from hashlib import sha256
+from math import inf
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from urllib.parse import unquote, urlsplit
+
+import urllib3
+
+from pytest_k8sha.clusters.kube import kubeconfig_rules
+from pytest_k8sha.clusters.kube.auth.credential_source import (
+    ContextCredentials,
+    Credential,
+    CredentialSource,
+    unusable,
+)
+from pytest_k8sha.clusters.kube.auth.user_credentials import source_of
+from pytest_k8sha.clusters.kube.transport.proxies import proxy_of
+from pytest_k8sha.clusters.kube.transport.tls import pooled, unverified
+from pytest_k8sha.core import files
+from pytest_k8sha.core.errors import EnvironmentFailure
+from pytest_k8sha.core.lazy import cached_property
+from pytest_k8sha.core.network import api_only
+
+if TYPE_CHECKING:
+    from kubernetes.client import ApiClient, Configuration
+
+POOL = 32
+"""Connections kept per thread and cluster."""
+
+_LOADING = threading.Lock()
+_TLS_SETTINGS = (
+    "ssl_ca_cert",
+    "ca_cert_data",
+    "cert_file",
+    "key_file",
+    "tls_server_name",
+    "assert_hostname",
+)
+"""As the package ``kubernetes`` names them."""
+_IN_URLLIB3 = {"ssl_ca_cert": "ca_certs", "tls_server_name": "server_hostname"}
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True)
+class Connection:
+    """A server and the credentials for it. ``tls`` has keys of `_TLS_SETTINGS`, and ``certificate`` is the content of
+    its ``cert_file``. Without a ``proxy``, the environment may name one."""
+
+    host: str
+    verify: bool
+    tls: Mapping[str, Any]
+    proxy: str
+    source: ContextCredentials | CredentialSource
+    certificate: str = ""
+    compression: bool = True
+
+    @classmethod
+    def of(cls, client: ApiClient) -> Connection:
+        """Returns the connection of an ``ApiClient``, which may be a user's own."""
+        settings = client.configuration
+        pools = client.rest_client.pool_manager
+
+        def fetch() -> Credential:
+            values = (
+                setting.get("value")
+                for setting in dict[str, Any](settings.auth_settings()).values()
+            )
+            return Credential(next(filter(None, values), ""), expires=-inf)
+
+        proxy = "" if type(pools) is urllib3.PoolManager else settings.proxy
+        attributes: dict[str, Any] = {
+            "proxy": proxy,
+            "source": CredentialSource(fetch),
+            "certificate": "",
+        }
+        attributes = {name: getattr(client, name, default) for name, default in attributes.items()}
+        tls = {name: getattr(settings, name, None) for name in _TLS_SETTINGS}
+        connection = cls(str(settings.host), settings.verify_ssl, tls, **attributes)
+        vars(connection).update(api_client=client, pools=pools)
+        return connection
+
+    def at(self, url: str, server_name: str) -> Connection:
+        """Returns the same credentials for another server."""
+        return replace(self, host=url, tls={**self.tls, "tls_server_name": server_name or None})
+
+    def with_credentials(
+        self, authorization: str = "", cert_file: str = "", key_file: str = ""
+    ) -> Connection:
+        """Returns the same server with other credentials, or with none."""
+        tls = {**self.tls, "cert_file": cert_file or None, "key_file": key_file or None}
+        return replace(
+            self,
+            tls=tls,
+            source=CredentialSource(lambda: Credential(authorization)),
+            certificate="",
+        )
+
+    @cached_property
+    def pools(self) -> urllib3.PoolManager:
+        """The open sockets. Raises `EnvironmentFailure` if the proxy cannot be used."""
+        options = {
+            _IN_URLLIB3.get(name, name): value
+            for name, value in self.tls.items()
+            if value is not None
+        }
+        options |= {
+            "cert_reqs": ssl.CERT_REQUIRED if self.verify else ssl.CERT_NONE,
+            "maxsize": POOL,
+        }
+        with self._proxy() as (proxy, headers):
+            if proxy.lower().startswith("socks"):
+                from urllib3.contrib.socks import SOCKSProxyManager
+
+                return SOCKSProxyManager(proxy, **options)
+            if proxy:
+                return urllib3.ProxyManager(proxy, proxy_headers=headers, **options)
+            return urllib3.PoolManager(**options)
+
+    @cached_property
+    def route(self) -> tuple[urllib3.PoolManager | urllib3.HTTPConnectionPool, str]:
+        """What sends a request, and the prefix of its path. Finding the pool only once saves a fifth of its cost."""
+        if type(self.pools) is not urllib3.PoolManager:
+            return self.pools, self.host.rstrip("/")
+        pool = self.pools.connection_from_url(self.host)
+        prefix = urllib3.util.parse_url(self.host).path or ""
+        return pool, prefix.rstrip("/")
+
+    @cached_property
+    def api_client(self) -> ApiClient:
+        """A client of the package ``kubernetes``, with sockets of its own. Raises like `pools`."""
+        warm()
+        from kubernetes.client import ApiClient, Configuration
+
+        def refresh(current: Configuration) -> None:
+            authorization = self.source.credential().authorization
+            current.api_key = (
+                dict.fromkeys(("authorization", "BearerToken"), authorization)
+                if authorization
+                else {}
+            )
+
+        settings = Configuration()
+        settings.host = self.host
+        settings.verify_ssl = self.verify
+        vars(settings).update(
+            self.tls, retries=False, connection_pool_maxsize=POOL, refresh_api_key_hook=refresh
+        )
+        refresh(settings)
+        with self._proxy() as (proxy, headers):
+            settings.proxy = proxy or None
+            settings.no_proxy = ""
+            settings.proxy_headers = headers
+            client = ApiClient(configuration=settings)
+
+        self.set_up_tls(client.rest_client.pool_manager)
+        vars(client).update(source=self.source, certificate=self.certificate, proxy=self.proxy)
+        return client
+
+    def set_up_tls(self, pools: urllib3.PoolManager) -> None:
+        """Gives the pools the shared TLS context, and silences their warnings if certificates are
+        not verified.
+        """
+        if self.host.startswith("https:"):  # loading the system's certificates is slow
+            pooled(pools.connection_pool_kw)
+            if not self.verify:
+                unverified(pools)
+
+    @contextmanager
+    def _proxy(self) -> Iterator[tuple[str, dict[str, str] | None]]:
+        """Yields the proxy's URL, or an empty string, and its headers. Explains a failure to use
+        it.
+        """
+        proxy = proxy_of(self.host, self.proxy)
+        headers = None
+        parts = urlsplit(proxy)
+        if parts.username is not None:
+            pair = f"{unquote(parts.username)}:{unquote(parts.password or '')}"
+            headers = {"proxy-authorization": f"Basic {b64encode(pair.encode()).decode()}"}
+
+        try:
+            yield proxy, headers
+        except (ImportError, AssertionError) as error:
+            problem = f"the proxy {parts.scheme}://{parts.hostname} cannot be used ({error})"
+            raise EnvironmentFailure(
+                problem, remedy="pip install PySocks 'kubernetes>=37'"
+            ) from error
+
+
+@dataclass(frozen=True)
+class Connector:
+    """Creates a `Connection`, or an ``ApiClient`` on each call. One per thread is enough.
+
+    Certificates and keys are put into files below ``private`` (0700). ``impersonation`` has the headers of a user who
+    acts as another user.
+    """
+
+    context: str
+    cluster: Mapping[str, Any]
+    user: Mapping[str, Any]
+    private: Path
+    impersonation: tuple[tuple[str, str], ...] = ()
+    anonymous: bool = True
+    """Whether a user without credentials is intentionally anonymous."""
+
+    def __call__(self) -> ApiClient:
+        return self.connection().api_client
+
+    def connection(self) -> Connection:
+        """Raises `EnvironmentFailure` when the credentials cannot be used, such as a plugin that fails."""
+        problems = kubeconfig_rules.problems(
+            self.context, self.cluster, self.user, anonymous=self.anonymous
+        )
+        if problems:
+            raise unusable(self.context, "; ".join(problems), "correct the kubeconfig")
+
+        source = ContextCredentials(self.context, source_of(self.user, self.cluster))
+        credential = source.credential()
+        tls = {
+            "ssl_ca_cert": self._authority(),
+            "tls_server_name": self.cluster.get("tls-server-name") or None,
+        }
+        if credential.key:
+            tls["cert_file"] = private_file(self.private, credential.certificate.encode())
+            tls["key_file"] = private_file(self.private, credential.key.encode())
+            try:
+                _validate(tls["cert_file"], tls["key_file"])
+            except OSError as error:
+                raise unusable(
+                    self.context, f"the client certificate or its key cannot be read ({error})"
+                ) from error
+
+        host = str(self.cluster["server"]).split("?")[0].rstrip("/")
+        verify = not self.cluster.get("insecure-skip-tls-verify")
+        proxy = self.cluster.get("proxy-url") or ""
+        if api_only.is_enforced():
+            api_only.allow(host)
+            api_only.allow(proxy_of(host, proxy))
+
+        compression = not self.cluster.get("disable-compression")
+        return Connection(host, verify, tls, proxy, source, credential.certificate, compression)
+
+    def _authority(self) -> str | None:
+        """Returns the path of the cluster's CA file, which it writes if the data is inline."""
+        data = self.cluster.get("certificate-authority-data")
+        if not data:
+            return self.cluster.get("certificate-authority") or None
+
+        try:
+            return private_file(self.private, b64decode(data))
+        except ValueError as error:
+            raise EnvironmentFailure(
+                f"certificate-authority-data is not valid base64: {error}"
+            ) from error
+
+
+@cache  # the name of a private file is the hash of its content
+def _validate(cert_file: str, key_file: str) -> None:
+    ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_cert_chain(cert_file, key_file)
+
+
+class SharedConnector(Generic[T]):
+    """Shares one `Connection` or ``ApiClient`` among threads until its certificate expires. For requests with their own
+    socket."""
+
+    def __init__(self, make: Callable[[], T]) -> None:
+        self._make = make
+        self._lock = threading.Lock()
+        self._client: T | None = None
+
+    def __call__(self) -> T:
+        with self._lock:
+            client = self._client
+            if (
+                client is None
+                or vars(client)["source"].credential().certificate != vars(client)["certificate"]
+            ):
+                client = self._client = self._make()
+            return client
+
+
+def redirected(client: ApiClient, url: str, server_name: str) -> ApiClient:
+    """Returns a client with the same credentials for another server."""
+    return Connection.of(client).at(url, server_name).api_client
+
+
+def private_file(private: Path, content: bytes) -> str:
+    """The path of a file with this content below ``private``; the same for the same content."""
+    path = private / sha256(content).hexdigest()
+    if not path.exists():
+        private.mkdir(mode=0o700, parents=True, exist_ok=True)
+        files.write(path, content)
+    return str(path)
+
+
+def warm() -> None:
+    """Imports the client library in one thread at a time. It has circular imports, so concurrent threads could see
+    partially initialized modules."""
+    with _LOADING:
+        from kubernetes.client import ApiClient  # noqa: F401 - newer releases load a name when it is first asked for

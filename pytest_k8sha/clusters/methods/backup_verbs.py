@@ -1,0 +1,129 @@
+"""The cluster methods that test a backup: `backup`, `restore`, `fill` and `checksum`.
+
+Backups depend on `Cluster`, so the plugin injects them as `BackupsOfTests`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Protocol
+
+from pytest_k8sha.clusters.verbs.verbs import Verbs
+from pytest_k8sha.core.errors import UsageError
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.clusters.verbs.verbs import Reference
+
+__tracebackhide__ = True  # hide this module's frames in pytest tracebacks
+
+
+@dataclass(frozen=True)
+class NamespaceBackup:
+    """The result of `Cluster.backup`::
+
+        backup = cluster.backup()
+        assert not backup.not_saved
+        fleet["west"].restore(backup)
+
+    It can be restored until the test or the fixture that created it ends.
+    """
+
+    name: str
+    namespace: str
+    method: str
+    """``velero`` or ``copy``."""
+    claims: tuple[str, ...]
+    """The PersistentVolumeClaims whose data it holds."""
+    not_saved: Mapping[str, str]
+    """The volumes whose data it does not hold, each with the reason."""
+
+
+class BackupsOfTests(Protocol):
+    """`pytest_k8sha.plugin.fixture_support.backups.ClusterBackups`."""
+
+    def backup(self, namespace: str, method: str, timeout: float) -> NamespaceBackup: ...
+    def restore(self, backup: NamespaceBackup, namespace: str, timeout: float) -> str: ...
+    def fill(self, pod: Object, path: str, container: str, size: str | int) -> str: ...
+    def checksum(self, pod: Object, path: str, container: str) -> str: ...
+
+
+class BackupVerbs(Verbs):
+    """The methods of `Cluster` that back up and restore a namespace, and compare the data of volumes."""
+
+    _backups_of_tests: BackupsOfTests | None = None
+
+    def _backups(self) -> BackupsOfTests:
+        if self._backups_of_tests is None:
+            remedy = "take the cluster from the fixture `cluster` or `fleet`"
+            raise UsageError("no test is running", remedy=remedy)
+        return self._backups_of_tests
+
+    def backup(
+        self, namespace: str = "", *, method: str = "", timeout: float = 300.0
+    ) -> NamespaceBackup:
+        """Backs up the objects of a namespace, and the data of its volumes::
+
+            backup = fleet["east"].backup()
+            fleet["west"].restore(backup)
+
+        It uses the cluster's Velero if it has one, and otherwise a built-in copy, which reads the volumes of kind
+        clusters. ``method`` forces ``"velero"`` or ``"copy"``. It first waits for the workloads that the test has
+        applied. The backup is deleted after the test, which fails if it has not restored it.
+
+        Raises `AssertionError` if the backup fails or lacks the data of a claim, and `Inconclusive` if the
+        namespace is empty.
+        """
+        return self._backups().backup(namespace, method, timeout)
+
+    def restore(
+        self, backup: NamespaceBackup, namespace: str = "", *, timeout: float = 300.0
+    ) -> str:
+        """Restores a backup of any cluster, waits until its workloads are ready, and returns the namespace::
+
+            backup = cluster.backup()
+            cluster.delete_namespace(cluster.namespace)
+            cluster.restore(backup)
+
+        ``namespace`` defaults to that of the backup, and is created if it does not exist. The volumes have their
+        data before the application starts.
+
+        Raises `UsageError` if an object of the backup still exists there, and `AssertionError` if an object, a
+        claim, a workload or a Service does not come back.
+        """
+        return self._backups().restore(backup, namespace, timeout)
+
+    def fill(
+        self,
+        reference: Reference,
+        path: str,
+        namespace: str = "",
+        *,
+        container: str = "",
+        size: str | int = "1Mi",
+    ) -> str:
+        """Adds a file of random bytes to a directory of a pod, and returns the directory's `checksum`::
+
+            written = cluster.fill("pod/db-0", "/data")
+            cluster.restart("statefulset/db")
+            assert cluster.checksum("pod/db-0", "/data") == written
+
+        ``container`` defaults to the one that mounts the directory. On kind, its image needs no shell.
+        """
+        self.require_real_pods("fill")
+        pod = self._running_pod(self._target(reference, namespace))
+        return self._backups().fill(pod, path, container, size)
+
+    def checksum(
+        self, reference: Reference, path: str, namespace: str = "", *, container: str = ""
+    ) -> str:
+        """Returns one SHA-256 of the names and contents of the files below a directory of a pod::
+
+            assert cluster.checksum("pod/db-0", "/data") == cluster.checksum("pod/db-1", "/data")
+
+        Raises `AssertionError` if there is no file, because two empty volumes would be equal.
+        """
+        self.require_real_pods("checksum")
+        pod = self._running_pod(self._target(reference, namespace))
+        return self._backups().checksum(pod, path, container)

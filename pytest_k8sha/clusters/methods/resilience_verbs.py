@@ -1,0 +1,346 @@
+"""The cluster methods that test whether a service survives: traffic, faults and checks.
+
+Probes, experiments and suites depend on `Cluster`, so the plugin injects them as a `RunningTest`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Protocol, Self
+
+from pytest_k8sha.clusters.verbs.references import resolve
+from pytest_k8sha.clusters.verbs.verbs import START, Verbs
+from pytest_k8sha.core.errors import UsageError
+
+if TYPE_CHECKING:
+    from collections import Counter
+    from contextlib import AbstractContextManager
+
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.clusters.verbs.verbs import Reference
+
+__tracebackhide__ = True  # hide this module's frames in pytest tracebacks
+
+DATABASE_CHECKS = tuple(f"AVL-DBS-{number:03}" for number in (1, 6, 7, 5, 2, 3, 8, 9, 10, 11))
+"""The checks of `ResilienceVerbs.check_databases`. Those without a fault come first."""
+
+_NOT_FOR_EVERY_DATABASE = ("AVL-DBS-006", "AVL-DBS-007")
+"""A database may have no read-only member, and no Service for only writes or only reads."""
+
+
+class Users(Protocol):
+    """The results of the requests of `traffic`. Times are upper bounds in seconds, and infinite if requests failed
+    until a fault was undone.
+
+    For example::
+
+        with cluster.traffic("service/shop") as users:
+            cluster.restart("deployment/shop")
+        assert users.failed == 0
+    """
+
+    @property
+    def sent(self) -> int:
+        """The number of requests."""
+
+    @property
+    def failed(self) -> int:
+        """The number of requests that timed out, had no 2xx status, or lacked the expected text. A gRPC call needs
+        the status OK, and a health check also SERVING."""
+
+    @property
+    def downtime(self) -> float:
+        """The total time without a successful request."""
+
+    @property
+    def recovery(self) -> float:
+        """The time from a fault until requests succeeded consistently; infinite if they never did."""
+
+    @property
+    def answered_by(self) -> Counter[str]:
+        """With a standby: the number of successful requests by cluster name."""
+
+    def latency(self, share: float = 0.99) -> float:
+        """Returns the latency at this quantile, such as 0.99 for p99."""
+
+
+@dataclass(frozen=True)
+class TrafficSpec:
+    """The arguments of `ResilienceVerbs.traffic`."""
+
+    target: Any
+    path: str
+    namespace: str
+    port: int | str
+    host: str
+    ca: str | Path | None
+    headers: Mapping[str, str]
+    expect: str
+    rate: float
+    timeout: float
+    standby: Any
+    tunnel: bool
+    protocol: str = ""
+    request: bytes = b""
+    objective: str | None = None
+
+
+class FaultInjector(Protocol):
+    """`pytest_k8sha.faults.service_tests.faults.WorkloadFaults`."""
+
+    def kill(self, workload: Object, container: str) -> str: ...
+    def drain(self, workload: Object, timeout: float) -> str: ...
+    def lose_nodes(self, workload: Object, domain: str, seconds: float) -> str: ...
+    def lose_cluster(self, seconds: float) -> None: ...
+    def flood(self, workload: Object, resources: Object, seconds: float) -> float: ...
+
+
+class RunningTest(Protocol):
+    """`pytest_k8sha.plugin.fixture_support.running_test.ClusterInTest`."""
+
+    def traffic(self, spec: TrafficSpec) -> AbstractContextManager[Users]: ...
+    def faults(self, verb: str) -> AbstractContextManager[FaultInjector]: ...
+    def break_calls(
+        self, faults: tuple[str, ...], namespace: str
+    ) -> AbstractContextManager[None]: ...
+    def observe_calls(self, namespace: str) -> AbstractContextManager[set[str]]: ...
+    def check(
+        self, ids: tuple[str, ...], namespace: str, optional: Collection[str] = ()
+    ) -> None: ...
+
+
+def cpu_resources(request: str, limit: str) -> Object:
+    """Returns the resources of a container. An empty ``limit`` means none."""
+    return {"requests": {"cpu": request}, "limits": {"cpu": limit} if limit else {}}
+
+
+class ResilienceVerbs(Verbs):
+    """The methods of `Cluster` that send traffic, inject faults and run checks.
+
+    They first wait for the workloads that the test has applied. A fault needs its own workload to be ready, and
+    returns after it is undone and the workload is ready again. It needs the impact ceiling *disrupt*, and raises
+    `Inconclusive` if its effect was not measured.
+    """
+
+    running_test: RunningTest | None = None
+    await_applied: Callable[[], str] = staticmethod(lambda: "")
+    """Waits for the workloads that the running test has applied, and describes those that did not become ready."""
+
+    def _test(self) -> RunningTest:
+        if self.running_test is None:
+            raise UsageError(
+                "no test is running",
+                remedy="take the cluster from the fixture `cluster` or `fleet`",
+            )
+        return self.running_test
+
+    def traffic(
+        self,
+        target: object,
+        path: str = "",
+        namespace: str = "",
+        *,
+        port: int | str = 0,
+        host: str = "",
+        ca: str | Path | None = None,
+        headers: Mapping[str, str] | None = None,
+        expect: str = "",
+        rate: float = 20.0,
+        timeout: float = 2.0,
+        standby: Self | None = None,
+        tunnel: bool = False,
+        protocol: str = "",
+        request: bytes = b"",
+        objective: str | None = None,
+    ) -> AbstractContextManager[Users]:
+        """Sends ``rate`` requests per second to a Service, a URL or a `pytest_k8sha.Target`, and yields their
+        results::
+
+            with cluster.traffic("service/shop", objective="downtime <= 2s"):
+                cluster.restart("deployment/shop")
+
+        The end of the block raises `AssertionError` if the ``objective`` is missed. Without one, a failed request
+        fails the test, unless the test reads the results.
+
+        The requests start before the block, and last until the pods that it replaced have terminated. With
+        ``standby``, a request that this cluster does not answer goes to the same Service there.
+
+        ``protocol`` is ``http`` or ``grpc``; by default it is detected from the Service and its pods. gRPC calls the
+        health service, or the method that ``path`` names, such as ``/shop.Catalog/GetProduct``, with the serialized
+        message ``request``.
+
+        Raises `Inconclusive` if requests fail before the block, or were not sent continuously, if the objective can
+        be neither confirmed nor refuted, and if the standby never served.
+        """
+        spec = TrafficSpec(
+            target,
+            path,
+            namespace,
+            port,
+            host,
+            ca,
+            headers or {},
+            expect,
+            rate,
+            timeout,
+            standby,
+            tunnel,
+            protocol,
+            request,
+            objective,
+        )
+        return self._test().traffic(spec)
+
+    def kill(self, reference: Reference, namespace: str = "", *, container: str = "") -> str:
+        """Sends SIGKILL to a container of one pod of a workload, and returns the pod's name::
+
+            with cluster.traffic("service/shop") as users:
+                cluster.kill("deployment/shop")
+            assert users.downtime < 5
+
+        ``container`` defaults to the first. If the provider cannot kill a container, the pod is deleted without a
+        grace period.
+        """
+        with self._test().faults("kill") as faults:
+            return faults.kill(self._ready_workload(reference, namespace), container)
+
+    def drain(self, reference: Reference, namespace: str = "", *, timeout: float = START) -> str:
+        """Drains the worker with most of the workload's pods, and returns its name.
+
+        For example::
+
+            node = cluster.drain("deployment/shop")
+        """
+        with self._test().faults("drain") as faults:
+            return faults.drain(self._ready_workload(reference, namespace), timeout)
+
+    def lose_node(self, reference: Reference, namespace: str = "", *, seconds: float = 10.0) -> str:
+        """Stops the worker with most of the workload's pods, and returns its name::
+
+            node = cluster.lose_node("deployment/shop", seconds=5)
+
+        The node stays down until ``seconds`` after the cluster has noticed it.
+        """
+        with self._test().faults("lose_node") as faults:
+            return faults.lose_nodes(self._ready_workload(reference, namespace), "node", seconds)
+
+    def lose_zone(self, reference: Reference, namespace: str = "", *, seconds: float = 10.0) -> str:
+        """Stops all nodes of a zone, as `lose_node` stops one.
+
+        For example::
+
+            cluster.lose_zone("deployment/shop", seconds=5)
+        """
+        with self._test().faults("lose_zone") as faults:
+            return faults.lose_nodes(self._ready_workload(reference, namespace), "zone", seconds)
+
+    def lose_cluster(self, *, seconds: float = 5.0) -> None:
+        """Freezes every process of a kind cluster for ``seconds``.
+
+        For example::
+
+            cluster = fleet["east"]
+            with cluster.traffic("service/shop", standby=fleet["west"]) as users:
+                cluster.lose_cluster(seconds=5)
+            assert users.answered_by["west"] > 0
+
+        To check the standby's data, use `cluster_lost`. When this call returns, the primary runs again, and may have
+        sent the writes that a real loss would have destroyed.
+        """
+        with self._test().faults("lose_cluster") as faults:
+            self.await_applied()
+            faults.lose_cluster(seconds)
+
+    def flood(
+        self,
+        reference: Reference,
+        namespace: str = "",
+        *,
+        cpu: str = "250m",
+        limit: str = "",
+        seconds: float = 10.0,
+    ) -> float:
+        """Runs a noisy neighbour on each node of a workload, and returns the lowest CPU usage among them::
+
+            with cluster.traffic("service/shop") as users:
+                cluster.flood("deployment/shop", limit="400m", seconds=2)
+            assert users.latency(0.99) < 0.5
+
+        Each is a pod in another namespace that requests ``cpu`` and uses all the CPU that it gets, up to ``limit``.
+        """
+        self.require_real_pods("flood")
+        resources = cpu_resources(cpu, limit)
+        with self._test().faults("flood") as faults:
+            return faults.flood(self._ready_workload(reference, namespace), resources, seconds)
+
+    def break_calls(
+        self, fault: str, *further: str, namespace: str = ""
+    ) -> AbstractContextManager[None]:
+        """Breaks the calls from one workload to one Service or outside address during the block::
+
+            with cluster.traffic("service/shop") as users:
+                with cluster.break_calls("shop -> recommendations hang"):
+                    time.sleep(5)
+            assert users.failed == 0
+
+        The fault is ``refuse``, ``hang``, ``delay 2s`` or ``status 503``. It can also select single calls: with
+        ``orders -> payments POST /charges call 1 drop-response``, the server handles the first such request, and its
+        response is lost. Raises `Inconclusive` if a fault affected no call.
+        """
+        return self._test().break_calls((fault, *further), namespace)
+
+    def observe_calls(self, namespace: str = "") -> AbstractContextManager[set[str]]:
+        """Records the TCP connections of the test's workloads, and adds them to the dependency map::
+
+            with cluster.observe_calls() as calls, cluster.forward("service/api") as url:
+                urllib.request.urlopen(url)
+            assert "api -> db" in calls
+
+        After the block, ``calls`` has an entry for each dependency.
+        """
+        return self._test().observe_calls(namespace)
+
+    def check(self, check_id: str, *further_ids: str, namespace: str = "") -> None:
+        """Runs checks of the suites. Workload checks evaluate the namespaces of this test::
+
+            cluster.apply("shop.yaml")
+            cluster.check("AVL-PDB-001")
+
+        Raises `AssertionError` with the findings, and `Inconclusive` for any other verdict than *passed*.
+        """
+        self._test().check((check_id, *further_ids), namespace)
+
+    def check_databases(self, namespace: str = "", *, without: Collection[str] = ()) -> None:
+        """Runs every database check, with its experiment, on the databases of a namespace::
+
+            cluster.check_databases("shop", without=["AVL-DBS-011"])
+
+        By default it takes the databases of this test. ``without`` names the checks to leave out. Raises the errors
+        of `check`.
+        """
+        unknown = sorted(set(without) - set(DATABASE_CHECKS))
+        if unknown:
+            raise UsageError(
+                "`without` names no database check",
+                value=", ".join(unknown),
+                allowed=DATABASE_CHECKS,
+            )
+
+        ids = tuple(check_id for check_id in DATABASE_CHECKS if check_id not in without)
+        if not ids:
+            raise UsageError("`without` leaves no check to run", value=", ".join(without))
+
+        self._test().check(ids, namespace, _NOT_FOR_EVERY_DATABASE)
+
+    def _ready_workload(self, reference: Reference, namespace: str) -> Object:
+        # The StatefulSet that the test has just applied may not have created this pod yet.
+        target = self._target(reference, namespace)
+        is_pod = resolve(self.client, target.kind).kind == "Pod"
+        if is_pod and target.find() is None:
+            self.await_applied()
+
+        workload = self.wait(self.get(reference, namespace))  # a misspelt name is reported at once
+        self.await_applied()
+        return workload

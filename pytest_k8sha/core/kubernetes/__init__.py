@@ -1,0 +1,4 @@
+"""The rules that Kubernetes itself defines, each written once.
+
+Start with `objects`.
+"""

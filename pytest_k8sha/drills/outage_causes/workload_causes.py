@@ -1,0 +1,357 @@
+"""Finds in the objects of one namespace why its workloads do not serve. Sends no request.
+
+`find` looks at workloads, pods, PodDisruptionBudgets and Services, in that order. The causes of
+pods are grouped by owner and sorted by rank: a pod that is stuck comes before one on a lost node,
+and that before one which may only need more time. An example of a cause::
+
+    Deployment shop/web: 2 pods cannot be scheduled
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+from dataclasses import dataclass, field
+
+from pytest_k8sha.clusters.verbs import failures
+from pytest_k8sha.core import commands
+from pytest_k8sha.core.kubernetes import selectors
+from pytest_k8sha.core.kubernetes.objects import (
+    condition,
+    controller,
+    is_being_deleted,
+    is_serving,
+    is_terminated,
+    labels_of,
+    name_of,
+    waiting_reason,
+)
+from pytest_k8sha.core.kubernetes.taints import seconds_until_eviction
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.core.text import listed
+from pytest_k8sha.disaster_recovery.continuity.drill_record import Cause
+from pytest_k8sha.drills.outage_causes import spread_causes
+from pytest_k8sha.rules.workloads.objects import Object, budget_selects
+from pytest_k8sha.rules.workloads.scheduler import node_affinity
+
+_KUBELET_MESSAGES = failures.IMAGES | failures.NO_IMAGE | {"CreateContainerConfigError"}
+"""The waiting reasons whose message cannot contain the output or the environment of a container."""
+_VOLUME_EVENTS = {"FailedAttachVolume", "FailedMount"}
+
+# The ranks of the causes of pods. The lowest is reported first.
+_STUCK = 0
+_NODE_LOST = 1
+_STARTING = 2
+
+
+@dataclass
+class Nodes:
+    """The nodes of a cluster. ``stopped`` are those that the drill has stopped, which Kubernetes may not have noticed.
+    ``complete`` is false if the cluster may have others."""
+
+    items: list[Object]
+    stopped: Collection[str] = ()
+    complete: bool = True
+
+    def __post_init__(self) -> None:
+        self.not_ready = {
+            name_of(node) for node in self.items if condition(node, "Ready").get("status") != "True"
+        }
+        self.down = self.not_ready | {*self.stopped}
+        self.cordoned = {
+            name_of(node) for node in self.items if (node.get("spec") or {}).get("unschedulable")
+        }
+
+
+@dataclass
+class Namespace:
+    """The objects of a namespace. ``workloads`` are its Deployments and StatefulSets, each with its ``kind``."""
+
+    name: str
+    pods: list[Object]
+    workloads: list[Object] = field(default_factory=list)
+    events: list[Object] = field(default_factory=list)
+    budgets: list[Object] = field(default_factory=list)
+    services: list[Object] = field(default_factory=list)
+    has_all_pods: bool = True
+
+
+def find(namespace: Namespace, nodes: Nodes, only: Object | None = None) -> list[Cause]:
+    """Returns the causes, the most specific first. ``only`` limits them to one workload."""
+    workloads = namespace.workloads
+    pods = [pod for pod in namespace.pods if _is_meant_to_serve(pod)]
+    if only:
+        workloads = [only]
+        pods = [pod for pod in pods if _selects(only, pod)]
+
+    return [
+        *_of_workloads(workloads, namespace, is_probed=bool(only)),
+        *_of_pods(pods, namespace, nodes),
+        *_of_budgets(namespace, pods, nodes),
+        *_of_services(namespace, nodes, only),
+    ]
+
+
+def _is_meant_to_serve(pod: Object) -> bool:
+    return not is_terminated(pod) and controller(pod).get("kind") != "Job"
+
+
+def _of_pods(pods: list[Object], namespace: Namespace, nodes: Nodes) -> Iterator[Cause]:
+    """Yields one cause for all pods of an owner that have the same reason, by rank."""
+    groups: dict[tuple[int, str, str], list[Cause]] = {}
+    for pod in pods:
+        # Only the first pod of a group is described, and finding its constraint takes a pass over all nodes.
+        owner = _owner(pod, namespace)
+        unschedulable = groups.get((_STUCK, owner, "Unschedulable"))
+        if unschedulable and condition(pod, "PodScheduled").get("reason") == "Unschedulable":
+            unschedulable.append(unschedulable[0])
+            continue
+
+        ranked = _of_pod(_without_output(pod), namespace, nodes)
+        if ranked:
+            rank, cause = ranked
+            groups.setdefault((rank, owner, cause.reason), []).append(cause)
+
+    for key in sorted(groups):
+        _, owner, _ = key
+        causes = groups[key]
+        count = "1 pod" if len(causes) == 1 else f"{len(causes)} pods"
+        first = causes[0]
+        yield first.model_copy(update={"subject": owner, "message": f"{count} {first.message}"})
+
+
+def _selects(workload: Object, pod: Object) -> bool:
+    return selectors.selects(workload["spec"].get("selector"), labels_of(pod))
+
+
+def _owner(pod: Object, namespace: Namespace) -> str:
+    """Names the workload that selects a pod, else its controller, else the pod itself."""
+    for workload in namespace.workloads:
+        if _selects(workload, pod):
+            return f"{workload['kind']} {namespace.name}/{name_of(workload)}"
+
+    owner = controller(pod) or {"kind": "Pod", "name": name_of(pod)}
+    return f"{owner['kind']} {namespace.name}/{owner['name']}"
+
+
+def _without_output(pod: Object) -> Object:
+    """Returns the pod without the messages that may quote a container's output or environment, and so a secret."""
+    status = dict(pod.get("status") or {})
+    for key in ("initContainerStatuses", "containerStatuses"):
+        containers = []
+        for container in status.get(key) or []:
+            state = _without_messages(container.get("state") or {})
+            last_state = _without_messages(container.get("lastState") or {})
+            containers.append({**container, "state": state, "lastState": last_state})
+        status[key] = containers
+
+    return {**pod, "status": status}
+
+
+def _without_messages(state: Object) -> Object:
+    """Returns a container's state with only the messages that the kubelet wrote itself."""
+    result = {}
+    for name, details in state.items():
+        if not details:
+            continue
+
+        if details.get("reason") in _KUBELET_MESSAGES:
+            result[name] = details
+        else:
+            result[name] = {**details, "message": ""}
+    return result
+
+
+def _of_pod(pod: Object, namespace: Namespace, nodes: Nodes) -> tuple[int, Cause] | None:
+    """Returns why a pod does not serve, with a rank. `_of_pods` puts "2 pods" in front of the
+    message.
+    """
+    node = pod["spec"].get("nodeName")
+    if node in nodes.down:
+        # The pod of a DaemonSet belongs to its node, and is not replaced elsewhere.
+        if controller(pod).get("kind") == "DaemonSet":
+            return None
+        return _on_lost_node(pod, nodes)
+    if is_serving(pod) or is_being_deleted(pod):
+        return None
+
+    failure = next(failures.of_pods([pod], namespace.pods, namespace.events), None)
+    if failure:
+        if not node:
+            return _STUCK, _unschedulable(pod, failure, namespace, nodes)
+
+        return _STUCK, _cannot_start(failure, namespace)
+
+    if not node:
+        remedy = "check that kube-scheduler is running"
+        return _STARTING, Cause(
+            reason="Pending", message="pending, without a decision of the scheduler", remedy=remedy
+        )
+
+    if (pod.get("status") or {}).get("phase") == "Running":
+        remedy = "read the container's log, and check its readiness probe and its dependencies"
+        return _STARTING, Cause(reason="NotReady", message="running, but not ready", remedy=remedy)
+
+    # A volume that cannot be attached or mounted shows only in events, not in the pod's status.
+    for event in reversed(namespace.events):
+        involved_uid = (event.get("involvedObject") or {}).get("uid")
+        if event.get("reason") in _VOLUME_EVENTS and involved_uid == pod["metadata"].get("uid"):
+            remedy = "check that the volume exists, and that no other node still has it attached"
+            message = f"cannot start: {redact_text(event.get('message'))}"
+            return _STUCK, Cause(reason=event["reason"], message=message, remedy=remedy)
+
+    return _STARTING, Cause(
+        reason="Pending", message=f"still starting ({waiting_reason(pod) or 'no status yet'})"
+    )
+
+
+def _cannot_start(failure: failures.Failure, namespace: Namespace) -> Cause:
+    """Describes the failure of a pod that has a node."""
+    container = f"container {failure.container}: " if failure.container else ""
+    message = f"cannot start: {container}{failure.message or failure.reason}"
+    command = commands.command(
+        "kubectl -n {} logs {} -c {} --previous", namespace.name, failure.pod, failure.container
+    )
+
+    if failure.reason in failures.IMAGES | failures.NO_IMAGE:
+        remedy = "check the image's name, its pull secret and the registry"
+    elif failure.pod:
+        remedy = f"read `{command}`"
+    else:
+        remedy = failure.remedy
+    return Cause(reason=failure.reason, message=message, remedy=remedy)
+
+
+def _on_lost_node(pod: Object, nodes: Nodes) -> tuple[int, Cause] | None:
+    """Returns why a pod on a node that is down has no replacement, with a rank; None if it has one."""
+    node = pod["spec"]["nodeName"]
+    if is_being_deleted(pod):
+        if controller(pod).get("kind") != "StatefulSet":
+            return None  # it has been replaced
+
+        return _STUCK, Cause(
+            reason="Terminating",
+            message=f"stuck on a node that is down ({node}); a StatefulSet replaces a pod only after it is gone",
+            remedy="once the node is certainly powered off, delete it, or taint it with "
+            "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute",
+        )
+
+    remedy = "spread enough replicas over nodes and zones to serve without this node"
+    if node not in nodes.not_ready:
+        message = f"on a stopped node ({node}) that Kubernetes still reported as Ready, so no replacement was created"
+        return _NODE_LOST, Cause(reason="NodeLost", message=message, remedy=remedy)
+
+    # Kubernetes evicts the pod only after its toleration of the unreachable node has run out.
+    tolerations = pod["spec"].get("tolerations") or []
+    seconds = seconds_until_eviction(tolerations, "node.kubernetes.io/unreachable")
+    delay = f" (tolerationSeconds: {seconds:.0f})" if seconds else ""
+    message = f"on a node that is not ready ({node}), and not evicted yet{delay}"
+    return _NODE_LOST, Cause(
+        reason="NodeNotReady", message=message, remedy=f"{remedy}, or lower tolerationSeconds"
+    )
+
+
+def _unschedulable(
+    pod: Object, failure: failures.Failure, namespace: Namespace, nodes: Nodes
+) -> Cause:
+    """Describes a pod that has no node. Names its node selector, affinity or spread constraint if that allows no
+    working node.
+    """
+    message = "cannot be scheduled"
+    remedy = failure.remedy
+    fields = node_affinity.describe(pod["spec"])
+    matching = {name_of(node) for node in nodes.items if node_affinity.matches(pod["spec"], node)}
+    if fields and nodes.complete and matching <= nodes.down | nodes.cordoned:
+        rules = " and ".join(f"{name} {text}" for name, text in fields.items())
+        allowed = (
+            f"only nodes that are down or cordoned ({listed(sorted(matching))})"
+            if matching
+            else "no node"
+        )
+        message += f": {rules} allows {allowed}"
+        remedy = f"remove or widen {' and '.join(fields)}, so that the pods can run on the remaining nodes"
+    elif nodes.complete and namespace.has_all_pods:
+        unavailable = nodes.down | nodes.cordoned
+        spread = spread_causes.explain(pod, namespace.pods, nodes.items, unavailable)
+        if spread:
+            message += f": {spread.text}"
+            remedy = spread.remedy
+
+    # The scheduler's message ends with its attempts to make room, which do not explain the failure.
+    scheduler = failure.message.partition(" preemption: ")[0].removesuffix(
+        " no new claims to deallocate,"
+    )
+    return Cause(
+        reason=failure.reason,
+        message=f"{message}. Scheduler: {scheduler or 'no message'}",
+        remedy=remedy,
+    )
+
+
+def _of_workloads(
+    workloads: Iterable[Object], namespace: Namespace, *, is_probed: bool
+) -> Iterator[Cause]:
+    """Yields a cause for each workload that cannot create its pods.
+
+    Zero replicas are a cause only if the workload ``is_probed``; any other may be idle on purpose.
+    """
+    for workload in workloads:
+        subject = f"{workload['kind']} {namespace.name}/{name_of(workload)}"
+        pods = [pod for pod in namespace.pods if _selects(workload, pod)]
+        if is_probed and workload["spec"].get("replicas") == 0:
+            yield Cause(
+                reason="ScaledToZero", subject=subject, message="it is scaled to 0 replicas"
+            )
+        elif failure := failures.of_creation(workload, pods, namespace.pods, namespace.events):
+            message = f"its pods cannot be created: {failure.message}"
+            yield Cause(
+                reason=failure.reason, subject=subject, message=message, remedy=failure.remedy
+            )
+
+
+def _of_budgets(namespace: Namespace, pods: list[Object], nodes: Nodes) -> Iterator[Cause]:
+    """Yields a cause for each PodDisruptionBudget that blocks the drain of a cordoned node."""
+    draining = [
+        pod
+        for pod in pods
+        if pod["spec"].get("nodeName") in nodes.cordoned and not is_being_deleted(pod)
+    ]
+    for budget in namespace.budgets:
+        status = budget.get("status") or {}
+        blocked_nodes = {
+            pod["spec"]["nodeName"] for pod in draining if budget_selects(budget, pod["metadata"])
+        }
+        if blocked_nodes and status.get("disruptionsAllowed") == 0:
+            yield Cause(
+                reason="EvictionBlocked",
+                subject=f"PodDisruptionBudget {namespace.name}/{name_of(budget)}",
+                message=f"it allows no eviction from {listed(sorted(blocked_nodes))}: it requires "
+                f"{status.get('desiredHealthy')} healthy pods, and has {status.get('currentHealthy')}",
+                remedy="make the other replicas ready, or relax the budget",
+            )
+
+
+def _of_services(namespace: Namespace, nodes: Nodes, only: Object | None) -> Iterator[Cause]:
+    """Yields a cause for each Service without a serving pod. With ``only``, for those that select
+    that workload.
+
+    A pod on a stopped node does not count, although it stays an endpoint until Kubernetes notices
+    the loss.
+    """
+    for service in namespace.services:
+        selector = service["spec"].get("selector")
+        if not selector:  # its endpoints do not come from pods
+            continue
+        if only and not selectors.covers(selector, labels_of(only["spec"]["template"])):
+            continue
+
+        selected = [pod for pod in namespace.pods if selectors.covers(selector, labels_of(pod))]
+        if not any(is_serving(p) and p["spec"].get("nodeName") not in nodes.down for p in selected):
+            why = (
+                "none of the pods that it selects is serving"
+                if selected
+                else "its selector matches no pod"
+            )
+            subject = f"Service {namespace.name}/{name_of(service)}"
+            yield Cause(
+                reason="NoEndpoints", subject=subject, message=f"it has no working endpoint: {why}"
+            )

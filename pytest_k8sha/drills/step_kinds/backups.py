@@ -1,0 +1,223 @@
+"""Implements the snapshot and restore steps."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from hashlib import file_digest, sha256
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Protocol
+
+from pytest_k8sha.clusters.providers.local import sealing
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, UsageError
+from pytest_k8sha.core.model import Verdict, nonce
+from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.disaster_recovery.backup.manifests import backup as manifests
+from pytest_k8sha.disaster_recovery.backup.manifests import completeness, selection, verification
+from pytest_k8sha.disaster_recovery.backup.manifests.restore import is_restorable
+from pytest_k8sha.disaster_recovery.backup.manifests.restore import restore as restore_manifests
+from pytest_k8sha.drills.context import Context, StepOutcome
+from pytest_k8sha.drills.monitor import UNKNOWN
+from pytest_k8sha.drills.step_kinds.restore_outcome import with_findings
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.faults.probes.outage import Fault
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.drills.spec import Restore, Snapshot, Step
+
+
+class DatastoreBackup(Protocol):
+    """Backs up and restores the datastore of a control plane. ``name`` is its name in a drill file. A snapshot is any
+    object whose attribute ``path`` is its file."""
+
+    name: str
+
+    def take(self, cluster: Cluster) -> tuple[Any, StepOutcome]:
+        """Saves a snapshot in the cluster's private folder. The drill uses it only if the outcome has passed."""
+
+    def read(self, cluster: Cluster, path: Path) -> Any:
+        """Returns the snapshot in a file. Raises `Inconclusive` if it cannot be restored on this cluster."""
+
+    def restore(self, cluster: Cluster, snapshot: Any) -> StepOutcome:
+        """Replaces the data of all members, including those that a fault has stopped."""
+
+
+DATASTORE_BACKUPS: ExtensionPoint[DatastoreBackup] = ExtensionPoint(
+    "StorageSystem.datastore_backups", DatastoreBackup
+)
+
+
+def _datastore(name: str) -> DatastoreBackup:
+    datastores = {datastore.name: datastore for datastore in DATASTORE_BACKUPS}
+    if name not in datastores:
+        raise UsageError(
+            "no installed system backs up this datastore", value=name, allowed=datastores
+        )
+    return datastores[name]
+
+
+@dataclass(frozen=True)
+class _Backup:
+    """A backup. ``period`` is when it was taken, if known. ``content`` is a snapshot of ``datastore``, or else a
+    backup of manifests."""
+
+    content: Any
+    period: tuple[datetime, datetime] | None = None
+    datastore: DatastoreBackup | None = None
+    from_local_cluster: bool = False
+
+    @property
+    def details(self) -> dict[str, object]:
+        if self.datastore is None:
+            digest = sha256(json.dumps(self.content.digests, sort_keys=True).encode())
+        else:
+            with self.content.path.open("rb") as file:
+                digest = file_digest(file, sha256)
+
+        started = (
+            {"backup started": self.period[0].isoformat(timespec="seconds")} if self.period else {}
+        )
+        return {"backup": self.content.path.name, "sha256": digest.hexdigest(), **started}
+
+
+class Backups:
+    """The snapshots of a drill. They contain every Secret, so they stay in the run's private folder and are deleted
+    with it."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._snapshots: dict[str, _Backup] = {}
+
+    def snapshot(self, step: Step, snapshot: Snapshot) -> StepOutcome:
+        """Takes a backup, and keeps it under its name for a later restore step."""
+        cluster = self._context.environment.cluster(step.cluster)
+        start = self._context.recorder.wall()
+        datastore = None if snapshot.of == "manifests" else _datastore(snapshot.of)
+        if datastore:
+            content, outcome = datastore.take(cluster)
+            if outcome.verdict is not Verdict.PASSED:
+                return outcome
+        else:
+            content = manifests.make(cluster, cluster.private / nonce("backup"))
+            outcome = StepOutcome(f"{len(content.objects)} objects")
+
+        backup = self._snapshots[snapshot.name] = _Backup(
+            content,
+            (start, self._context.recorder.wall()),
+            datastore,
+            sealing.is_local(cluster.state),
+        )
+        return replace(outcome, details=backup.details)
+
+    def restore(self, step: Step, source: Restore) -> StepOutcome:
+        """Restores a backup. The recovery from the restore is measured like that from a fault.
+
+        Without a ledger, the age of the backup counts as the data loss.
+        """
+        context = self._context
+        cluster = context.environment.cluster(step.cluster)
+        backup = self._read(cluster, source)
+        fault = Fault(step.name, clock.now(), clock.now())
+        if context.armed:
+            context.monitor.faults.append(fault)
+            context.fault = context.fault or fault
+
+        if backup.datastore is None:
+            # Between local clusters, the drill defines the nodes. Added ones would hide a standby that is too small.
+            simulate = not backup.from_local_cluster
+            outcome = _restore_manifests(cluster, backup.content, step.namespace, simulate=simulate)
+        else:
+            for experiment in context.experiments:
+                if experiment.cluster is cluster and experiment.order.spec.members:
+                    experiment.over()  # the restore replaces the lost members
+            outcome = backup.datastore.restore(cluster, backup.content)
+
+        if (
+            context.armed
+            and context.fault
+            and context.monitor.writes is None
+            and outcome.verdict is Verdict.PASSED
+        ):
+            context.monitor.data_losses.append(self._age(backup, context.fault))
+            context.recorder.event("data complete", outcome.summary)
+
+        return replace(outcome, details=backup.details | outcome.details)
+
+    def _read(self, cluster: Cluster, source: Restore) -> _Backup:
+        """Returns the backup that a restore step names: a file, or the result of an earlier step."""
+        folder = self._context.drill.path.parent
+        if source.etcd:
+            datastore = _datastore("etcd")
+            return _Backup(datastore.read(cluster, folder / source.etcd), datastore=datastore)
+
+        if source.manifests:
+            backup = manifests.read(folder / source.manifests)
+            if not backup.about:
+                return _Backup(backup)
+            about = manifests.About.model_validate(backup.about)
+            # The backup's times are in whole seconds, so it may have ended up to a second later.
+            return _Backup(backup, (about.started, about.completed + timedelta(seconds=1)))
+        if source.snapshot not in self._snapshots:
+            raise Inconclusive("this run has not taken the snapshot", value=source.snapshot)
+
+        return self._snapshots[source.snapshot]
+
+    def _age(self, backup: _Backup, fault: Fault) -> tuple[Interval, str]:
+        """Returns the bounds of the backup's age at the fault in seconds, and how they were found."""
+        if backup.period is None:
+            return UNKNOWN, "the backup does not say when it was taken"
+
+        backup_start, backup_end = backup.period
+        fault_start = self._context.recorder.wall(fault.start)
+        fault_end = self._context.recorder.wall(fault.end or fault.start)
+        age = Interval(
+            (fault_start - backup_end).total_seconds(), (fault_end - backup_start).total_seconds()
+        )
+        if age.hi < 0:
+            return UNKNOWN, "the backup was taken after the fault"
+
+        return age.at_least(0.0), "age of the backup at the fault"
+
+
+def _restore_manifests(
+    cluster: Cluster, backup: manifests.Backup, namespace: str, *, simulate: bool
+) -> StepOutcome:
+    """Restores the objects of one namespace, or of all, compares them with the backup, and waits until they work."""
+    existing, _ = manifests.inventory(cluster)
+    objects = {key: obj for key, obj in backup.objects.items() if is_restorable(obj)}
+    if namespace:
+        objects = selection.of_namespace(objects, namespace, existing)
+
+    if not objects:
+        summary = f"the backup holds no object of {namespace or 'any namespace'}"
+        return StepOutcome(summary, Verdict.FAILED)
+
+    # The cluster outlives the drill, which removes the objects that carry its label.
+    if cluster.guard.journal:
+        for key, obj in objects.items():
+            if key not in existing:
+                objects[key] = cluster.guard.stamp(obj)
+
+    selected = replace(backup, objects=objects)
+    restored = restore_manifests(selected, cluster)
+    comparison, findings = verification.verify(selected, cluster, restored, simulate=simulate)
+
+    counts = comparison.counts
+    classes = completeness.Class
+    summary = f"{counts[classes.EQUAL]} of {len(objects)} objects are restored and equal"
+    details: dict[str, Any] = {
+        str(name): counts[name] for name in (classes.EQUAL, *completeness.FAILING)
+    }
+    details |= {str(key): note for key, note in restored.adapted.notes.items()}
+
+    # The summary names only the first object that is not equal.
+    for name in completeness.FAILING:
+        for key, reason in comparison.of(name).items():
+            verdict = Verdict.INCONCLUSIVE if name is classes.UNKNOWN else Verdict.FAILED
+            cause = restored.refused.get(key, reason)
+            return StepOutcome(f"{summary}; {key} is {name}: {cause}", verdict, details)
+
+    return with_findings(StepOutcome(summary, details=details), findings)

@@ -1,0 +1,195 @@
+"""The command that a pod's agent gets for each kind of target, and how its output is interpreted.
+
+The agent's ``/dial`` (`pytest_k8sha.rules.tenancy.network.probing.agnhost`) can only send an HTTP request or a
+datagram. So a TCP port gets an HTTP request too: any response, or any end of the connection, shows that it was open
+(``test/images/agnhost/netexec/netexec.go``, and the errors of Go's ``net/http``). A name server gets its query as a
+datagram. The response comes back as JSON, which hides bytes that are not UTF-8.
+
+``no-snat-test-proxy``, from the same image, sends HTTP or HTTPS requests and reports the status (`Relayed`). It reuses
+connections, which a probe must not do, so it is only for single requests.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import Any, Protocol
+from urllib.parse import quote
+
+from pytest_k8sha.faults.probes.clients.protocols import NONCE, Names, Result, Web, refusal
+from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.rules.tenancy.network.probing.agnhost import REFUSED, SILENT, dial
+
+OPENED = ("EOF", "read tcp ", "write tcp ", "transport connection broken")
+"""Errors of the agent's client that show that a connection was open, and ended immediately or without HTTP."""
+
+HIDDEN = b"\xff"
+"""Stands for a byte that the agent hides. It never occurs in our queries."""
+
+HOPS = 9
+"""Redirects that `Relayed` follows before it reaches its target. Go stops after ten requests, so a redirect by the
+target itself is an error, as it is for a probe from this machine."""
+
+TARGET_ERRORS = (
+    "no such host",
+    "server misbehaving",
+    "tls: ",
+    "x509: ",
+    "TLS handshake timeout",
+    "HTTP response to HTTPS client",
+    "stopped after 10 redirects",
+)
+"""Errors of Go's client that indicate a bad name, certificate or server."""
+
+UNSIGNED = "its certificate was not verified: the probe image does not trust its issuer, and no `ca` is declared"
+
+
+class Dialled(Protocol):
+    """One kind of target of the agent: `Page` for HTTP, `Door` for TCP, and `Question` for DNS."""
+
+    silence: str
+    """What a timeout may mean, other than that nothing listens."""
+
+    def errand(self, nonce: str) -> str:
+        """Returns the URL path of the command to the agent."""
+
+    def heard(self, nonce: str, responses: Sequence[str], errors: Sequence[str]) -> Result:
+        """Returns the result, from the agent's responses and errors."""
+
+
+class Page(Web):
+    """An HTTP request. The agent reports the response's body, but not its status."""
+
+    silence = ""
+
+    def errand(self, nonce: str) -> str:
+        order = self._order
+        path = order["path"].replace(NONCE, nonce)[1:] or "?"  # the agent refuses an empty one
+        return dial(order["host"], order["port"], "http", path.encode())
+
+    def heard(self, nonce: str, responses: Sequence[str], errors: Sequence[str]) -> Result:
+        if responses:
+            return self._judge(nonce, 200, {}, responses[0])
+        return _failed(errors[0] if errors else "an empty answer")
+
+
+class Relayed(Web):
+    """An HTTP or HTTPS request whose status is reported. ``no-snat-test-proxy`` prefixes each URL with ``http://``, so
+    it is redirected to the target by the agent in its own pod, on the port ``agent``.
+
+    It trusts the CA certificates in ``SSL_CERT_FILE``, or else those of the image.
+    """
+
+    def errand(self, nonce: str) -> str:
+        """Returns the URL path of the command to the proxy."""
+        order = self._order
+        url = f"{order['kind']}://{order['host_header']}{order['path']}".replace(NONCE, nonce)
+        for _ in range(HOPS):
+            url = f"http://127.0.0.1:{order['agent']}/redirect?location={quote(url, safe='')}"
+        # The proxy's own suffix lands after the #, and is not sent.
+        return f"/checknosnat?target={quote(url.removeprefix('http://') + '#', safe='')}"
+
+    def heard(self, nonce: str, status: int, body: str) -> Result:
+        """Returns the result, from the proxy's response."""
+        match = re.match(
+            r'error (?:querying|reading body of response from) "[^"]*", err: (.*)', body, re.DOTALL
+        )
+        if status != 500 or not match:
+            return self._judge(nonce, status, {}, body)
+
+        result = _failed(match[1])
+        if "unknown authority" in match[1] and not self._order["ca"]:
+            return Result(Outcome.MISSED, detail=UNSIGNED)
+        if result.outcome is Outcome.WRONG:  # any other error is the pod's own, as for a `Door`
+            result.outcome = (
+                Outcome.ERROR
+                if any(phrase in match[1] for phrase in TARGET_ERRORS)
+                else Outcome.MISSED
+            )
+        return result
+
+
+class Door:
+    """A TCP connection."""
+
+    silence = "no connection, or one on which the server sent nothing: a pod cannot tell them apart"
+
+    def __init__(self, order: Mapping[str, Any]) -> None:
+        self._host = order["host"]
+        self._port = order["port"]
+
+    def errand(self, nonce: str) -> str:
+        return dial(self._host, self._port, "http", nonce.encode())
+
+    def heard(self, nonce: str, responses: Sequence[str], errors: Sequence[str]) -> Result:  # noqa: ARG002
+        if not errors:  # a response, even if empty
+            return Result(Outcome.OK)
+
+        # Go's client reports, for example: Get "http://10.0.0.1:5432/NONCE": EOF
+        match = re.match(rf'Get "http://[^/"]+/{nonce}": (.*)', errors[0], re.DOTALL)
+        # An error about another URL: the port responded with a redirect, so it is open.
+        if not match and errors[0].startswith('Get "'):
+            return Result(Outcome.OK)
+
+        why = match[1] if match else errors[0]
+        if not why.startswith("dial ") and any(phrase in why for phrase in OPENED):
+            return Result(Outcome.OK)
+
+        result = _failed(why)
+        if result.outcome is Outcome.TIMEOUT:
+            return Result(Outcome.TIMEOUT, detail=self.silence)
+        if result.outcome is not Outcome.WRONG:
+            return result
+
+        # Any other error is the pod's own, such as a lack of free ports.
+        return Result(Outcome.MISSED, detail=result.detail)
+
+
+class Question(Names):
+    """A DNS query. The response is visible except for the hidden bytes."""
+
+    silence = ""
+
+    def errand(self, nonce: str) -> str:
+        return dial(self._address.host, self._address.port, "udp", self._asked(nonce[:2].encode()))
+
+    def heard(self, nonce: str, responses: Sequence[str], errors: Sequence[str]) -> Result:
+        if not responses:
+            return _failed(errors[0] if errors else "an empty answer")
+
+        data = b"".join(HIDDEN if char == "\ufffd" else char.encode() for char in responses[0])
+        if not self._is_mine(data, nonce[:2].encode()):
+            return Result(Outcome.WRONG, detail="a response to another query")
+        # The response code is hidden if the server offers recursion. A response with an address has no error code.
+        response_code = data[3] & 0x0F
+        if data[3:4] != HIDDEN and response_code:
+            return refusal(response_code)
+
+        try:
+            addresses = list(self._addresses(data))
+        except (IndexError, ValueError):  # the length of a record may be hidden
+            return Result(
+                Outcome.MISSED, detail="the pod's agent does not show enough of the answer"
+            )
+
+        if addresses:
+            return Result(Outcome.OK)
+
+        return Result(Outcome.WRONG, detail="no address")
+
+
+KINDS: Mapping[str, type[Page | Door | Question]] = {"http": Page, "tcp": Door, "dns": Question}
+"""The request type for each URL scheme."""
+
+
+def _failed(text: str) -> Result:
+    """Classifies an error message of the agent's client. The outcome of an unknown one is ``WRONG``."""
+    outcome = Outcome.WRONG
+    if any(phrase in text for phrase in SILENT):
+        outcome = Outcome.TIMEOUT
+    elif any(phrase in text for phrase in REFUSED):
+        outcome = Outcome.REFUSED
+    elif "EOF" in text or "connection reset" in text:
+        outcome = Outcome.RESET
+
+    return Result(outcome, detail=f"in the pod: {text}"[-200:])

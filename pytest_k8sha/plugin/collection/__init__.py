@@ -1,0 +1,4 @@
+"""Decides which tests run, and on which clusters.
+
+Start with `parametrise`.
+"""

@@ -1,0 +1,419 @@
+"""Implements the fixture `chaos`, and reads the marker ``chaos``.
+
+Not called ``chaos``: a module of that name would take the fixture's place in the package.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack, contextmanager
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from pytest_k8sha.core.assertions.blocks import must_enter
+from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
+from pytest_k8sha.core.text import listed
+from pytest_k8sha.faults.chaos import files
+from pytest_k8sha.faults.chaos.abort import Abort
+from pytest_k8sha.faults.chaos.experiment import require_ceiling
+from pytest_k8sha.faults.chaos.lint.linter import ANY_NAMESPACE
+from pytest_k8sha.faults.chaos.namespaces import target_namespaces
+from pytest_k8sha.faults.chaos.preflight import NoTargets
+from pytest_k8sha.faults.chaos.runner import Trial, compared, control
+from pytest_k8sha.faults.chaos.spec import ExperimentSpec, OpenEndedSpec
+from pytest_k8sha.faults.chaos.variables import filled_texts
+from pytest_k8sha.faults.probes.availability import Probe
+from pytest_k8sha.faults.probes.fault_events import announced, observers
+from pytest_k8sha.faults.probes.objective import Objective
+from pytest_k8sha.faults.service_tests.experiment_scope import ExperimentScope
+from pytest_k8sha.faults.service_tests.users import MeasuredUsers
+from pytest_k8sha.plugin import session as sessions
+from pytest_k8sha.plugin.item_state import case_of, has_chaos_marker
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.methods.resilience_verbs import Users
+    from pytest_k8sha.faults.chaos.engines.registry import Engines
+    from pytest_k8sha.faults.chaos.experiment import Experiment, Report
+    from pytest_k8sha.rules.judge import Judge
+
+__tracebackhide__ = True  # hide this module's frames in pytest tracebacks
+
+Source = str | Path | ExperimentSpec
+
+KEYS = ("objective", "abort")
+
+
+@dataclass(frozen=True)
+class Wanted:
+    """The arguments of a test's marker."""
+
+    orders: tuple[ExperimentSpec, ...]
+    objective: str | None
+    abort: Abort | None
+    paths: tuple[Path, ...] = ()
+    """The files of ``orders``. They are read again once the test's namespace is known."""
+
+
+def read(item: Any) -> Wanted | None:
+    """Reads the marker ``chaos`` of a test; returns None without one. Contacts no cluster.
+
+    Raises `UsageError` for an invalid marker, and `FileProblems` with all validation errors in its files.
+    """
+    if not has_chaos_marker(item):
+        return None
+
+    marker = item.get_closest_marker("chaos")
+    # One on a function overrides that of its class or module, but a second one beside it would be lost.
+    if sum(mark.name == "chaos" for mark in item.own_markers) > 1:
+        remedy = 'name all files in one: @pytest.mark.chaos("first.yaml", "second.yaml")'
+        raise UsageError("a test can have only one marker chaos", remedy=remedy)
+
+    unknown = sorted(set(marker.kwargs) - set(KEYS))
+    if unknown:
+        raise UsageError(
+            "the marker chaos has no such argument", value=", ".join(unknown), allowed=KEYS
+        )
+    if not marker.args or not all(isinstance(name, str | Path) for name in marker.args):
+        raise UsageError("the marker chaos takes paths of experiment files", value=marker.args)
+
+    objective = marker.kwargs.get("objective")
+    abort = marker.kwargs.get("abort")
+    if objective is not None:
+        Objective.parse(objective)
+
+    paths = tuple(_resolve_path(item, name) for name in marker.args)
+    orders = tuple(files.load_for_test(filled_texts(paths, {}, lambda: ANY_NAMESPACE)))
+    return Wanted(orders, objective, Abort.parse(abort) if abort is not None else None, paths)
+
+
+def _resolve_path(item: Any, name: str | Path) -> Path:
+    """Resolves a path relative to the test file, else to the project's root folder."""
+    if item is None:
+        return Path(name)
+
+    next_to_test: Path = item.path.parent / name
+    if next_to_test.exists():
+        return next_to_test
+    return Path(item.config.rootpath, name)
+
+
+@dataclass
+class ChaosState:
+    """What one attempt of a test has asked for and done, on all its clusters."""
+
+    wanted: Wanted
+    injected: set[str] = field(default_factory=set)
+    """The names of the experiments whose effect was measured."""
+    by_cluster: dict[str, Chaos] = field(default_factory=dict)
+
+
+_STATE = pytest.StashKey[ChaosState]()
+
+
+def state_of(item: pytest.Item) -> ChaosState:
+    """Returns the state of a test. It is forgotten at its teardown, since a plugin may run the test again."""
+    if _STATE not in item.stash:
+        item.stash[_STATE] = ChaosState(read(item) or Wanted((), None, None))
+        item.addfinalizer(partial(item.stash.__delitem__, _STATE))
+    return item.stash[_STATE]
+
+
+def running_probes() -> list[Probe]:
+    """Returns the probes of the running traffic, and those that the test has started itself."""
+    probes = [getattr(observer, "probe", None) for observer in observers()]
+    return [probe for probe in probes if isinstance(probe, Probe)]
+
+
+class Chaos:
+    """Runs Chaos Mesh manifests and other experiment files in the test's namespace; the value of the fixture `chaos`.
+
+    Each fault is marked on the running traffic and writes.
+
+    For example::
+
+        with cluster.traffic("service/shop", objective="downtime <= 2s"):
+            chaos.run("pod-kill.yaml")
+    """
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        requested: Wanted,
+        judge: Judge,
+        engines: Engines,
+        *,
+        compare: bool,
+        _item: Any = None,
+    ) -> None:
+        self.cluster = cluster
+        self.wanted = requested
+        self._judge = judge
+        self._compare = compare
+        self._item = _item
+        self._case = case_of(_item) if _item else None
+        self._trial = Trial(cluster, requested.orders, requested.abort, engines=engines)
+
+    @property
+    def objective(self) -> str | None:
+        """The objective of the marker. It applies to the test's traffic, and is the default of `availability`."""
+        return self.wanted.objective
+
+    @property
+    def reports(self) -> list[Report]:
+        """The reports of the experiments that have run."""
+        return self._trial.reports
+
+    def run(
+        self,
+        probe: str | Path | ExperimentSpec | Probe | Users | None = None,
+        *orders: str | Path | ExperimentSpec,
+        namespace: str = "",
+        **variables: str | float,
+    ) -> list[Report]:
+        """Runs the experiments of the given files, or else those of the marker, each for its duration::
+
+            chaos.run("pod-kill.yaml")
+
+        Paths are relative to the test file, else to the rootdir. ``namespace`` replaces the test's namespace, and
+        ``variables`` fill in ``${name}``. Raises `Inconclusive` if a fault had no effect or cannot be injected.
+        """
+        own_probe, sources = _split_arguments(probe, orders)
+        self._validate_probe(own_probe or self._running_probe())
+
+        with self._never_skipped():
+            experiments = self._experiments(sources, namespace, variables)
+            with self._judging(experiments, own_probe) as measuring:
+                for experiment in experiments:
+                    with self._injected(experiment, measuring, is_block=False) as live:
+                        live.hold(experiment.spec.hold)
+        return self.reports
+
+    def running(
+        self,
+        probe: str | Path | ExperimentSpec | Probe | Users | None = None,
+        order: str | Path | ExperimentSpec | None = None,
+        *,
+        namespace: str = "",
+        **variables: str | float,
+    ) -> AbstractContextManager[Experiment]:
+        """Like `run`, but keeps a single experiment in effect during a block, whatever its duration::
+
+            with chaos.running("partition.yaml") as live:
+                live.hold(10)
+
+        The marker's abort condition is evaluated in ``live.hold(seconds)``, and at the end of the block.
+        """
+        own_probe, sources = _split_arguments(probe, () if order is None else (order,))
+        self._validate_probe(own_probe or self._running_probe())
+        return must_enter("chaos.running", self._running(own_probe, sources, namespace, variables))
+
+    @contextmanager
+    def _running(
+        self,
+        probe: Probe | None,
+        sources: Sequence[Source],
+        namespace: str,
+        variables: Mapping[str, object],
+    ) -> Iterator[Experiment]:
+        with ExitStack() as stack:
+            with self._never_skipped():
+                experiments = self._experiments(sources, namespace, variables)
+                if len(experiments) != 1:
+                    raise UsageError(
+                        "chaos.running() takes exactly one experiment",
+                        value=len(experiments),
+                        remedy="use chaos.run(), or combine the faults in a Workflow",
+                    )
+
+                measuring = stack.enter_context(self._judging(experiments, probe))
+                # With a probe as its argument, the block alone decides how long the fault lasts.
+                injected = self._injected(experiments[0], measuring, is_block=probe is None)
+                live = stack.enter_context(injected)
+            yield live
+
+    @contextmanager
+    def _injected(
+        self, experiment: ExperimentSpec, probe: Probe | None, *, is_block: bool
+    ) -> Iterator[Experiment]:
+        """Runs one experiment during the block, and then while the traffic recovers and the writes are read back."""
+        # If the engine ended the fault meanwhile, that would look like a recovery.
+        open_ended = OpenEndedSpec.model_construct(**dict(experiment))
+
+        with (
+            announced(self.cluster.name, f"{experiment.name}: {experiment.title}") as event,
+            self._trial.running(open_ended, probe, self._judge, event.fault) as live,
+        ):
+            if self._item:
+                state_of(self._item).injected.add(experiment.name)
+
+            event.lasts = live.lasts
+            event.is_block = is_block
+            began, _ = live.report.injected
+            event.injected(began)
+            self._say(f"the experiment {experiment.name} has hit {listed(live.report.targets)}")
+
+            yield live
+            event.before_undo()
+
+    @contextmanager
+    def _never_skipped(self) -> Iterator[None]:
+        """Makes a user's test inconclusive if its cluster cannot inject the fault. A skip would keep CI green."""
+        require_ceiling(self.cluster)  # the ceiling is the user's own choice, so that is a skip
+        try:
+            yield
+        except NoTargets as error:
+            if not any(map(target_namespaces, self._trial.orders)):
+                raise
+            remedy = (
+                "apply the workload first, and check the selector; "
+                "for pods outside the test's namespace, write chaos.run(FILE, namespace=…)"
+            )
+            raise NoTargets(self.reports[-1].name, error.reasons, remedy=remedy) from None
+        except NotEvaluated as error:
+            if self._case is None or self._case.spec is not None:
+                raise
+            self._case.judged = (
+                True  # otherwise every error of an ordinary test counts as a failure
+            )
+            raise Inconclusive(str(error)) from None
+
+    @contextmanager
+    def _judging(
+        self, experiments: Sequence[ExperimentSpec], own_probe: Probe | None
+    ) -> Iterator[Probe | None]:
+        """Yields the probe for the abort condition. One that the test has passed is judged after the block; running
+        traffic judges itself."""
+        self._trial.orders = experiments
+        probe = own_probe or self._running_probe()
+        self._validate_probe(probe)
+
+        baseline = None
+        if self._compare and probe:
+            baseline = control(probe, self._trial.control_seconds, self._judge)
+        if self._case and (own_probe or baseline):
+            self._case.judged = True  # both give findings, and raise nothing
+
+        with self._trial.judging(own_probe, self._judge):
+            yield probe
+
+        if probe and baseline:
+            # A record sorts its columns by name.
+            rows = [
+                {
+                    "figure": name,
+                    "with the fault": values["fault"],
+                    "without a fault": values["control"],
+                }
+                for name, values in compared(baseline, probe.outage()).items()
+            ]
+            self._judge.table(f"{probe.target.name}: without and with the fault", rows)
+
+    def _running_probe(self) -> Probe | None:
+        """Returns the latest running probe that enforces the marker's objective, if there is one."""
+        required = Objective.parse(self.objective).clauses if self.objective else ()
+        for probe in reversed(running_probes()):
+            clauses = probe.objective.clauses if probe.objective else ()
+            if all(clause in clauses for clause in required):
+                return probe
+        return None
+
+    def _validate_probe(self, probe: Probe | None) -> None:
+        """Raises `UsageError` if the marker needs a probe and there is none, one without an objective, or one whose
+        rate is too low."""
+        if probe is None and (self.wanted.abort is not None or self.wanted.objective is not None):
+            raise UsageError(
+                "no traffic measures the objective or the abort condition of the marker chaos",
+                remedy='run the experiment inside `with cluster.traffic("service/NAME"):`',
+            )
+
+        if probe is not None and probe.objective is None and self.wanted.objective is not None:
+            problem = "the marker has an objective, and the probe has none"
+            remedy = "create the probe with the fixture `availability`, which uses the objective of the marker"
+            raise UsageError(problem, value=self.wanted.objective, remedy=remedy)
+        if probe is not None and self.wanted.abort is not None:
+            self.wanted.abort.fit(probe.rate)
+
+    def _experiments(
+        self, sources: Sequence[Source], namespace: str, variables: Mapping[str, object]
+    ) -> list[ExperimentSpec]:
+        """Returns the given experiments, or else those of the marker, in the namespaces in which they will run."""
+        has_fixture = "chaos" in getattr(self._item, "fixturenames", ())
+        may_stay = has_fixture and not sources and not namespace
+        sources = sources or self.wanted.paths or self.wanted.orders
+        if not sources:
+            raise UsageError("no experiment is given", remedy='chaos.run("pod-kill.yaml")')
+
+        paths = {
+            source: _resolve_path(self._item, source)
+            for source in sources
+            if not isinstance(source, ExperimentSpec)
+        }
+        texts = filled_texts(
+            list(paths.values()), variables, lambda: namespace or self.cluster.namespace
+        )
+        loaded = {path: files.load_for_test({path: text}) for path, text in texts.items()}
+        scope = ExperimentScope.of(self.cluster, self._trial.engines)
+
+        experiments = []
+        for source in sources:
+            if isinstance(source, ExperimentSpec):  # the test's code has chosen its namespace
+                experiments.append(scope.place(source, namespace) if namespace else source)
+                continue
+
+            for written in loaded[paths[source]]:
+                placed = (
+                    scope.place_if_matching(written)
+                    if may_stay
+                    else scope.place(written, namespace)
+                )
+                self._report_outside(placed, set(scope.outside(placed)) - {namespace})
+                experiments.append(placed)
+
+        return [scope.with_accepted_risks(experiment) for experiment in experiments]
+
+    def _report_outside(self, experiment: ExperimentSpec, namespaces: set[str]) -> None:
+        if namespaces:
+            self._say(
+                f"the experiment {experiment.name} selects pods outside the test, "
+                f"in the namespace {', '.join(sorted(namespaces))}"
+            )
+
+    def _say(self, text: str) -> None:
+        session = sessions.of(self._item.config) if self._item else None
+        if session:
+            session.progress.say(f"{self.cluster.name}: {text}")
+
+
+def _split_arguments(first: object, others: Sequence[object]) -> tuple[Probe | None, list[Source]]:
+    """Returns the probe and the experiments among the arguments of `Chaos.run`."""
+    probe = first if isinstance(first, Probe) else None
+    # Running traffic learns of each fault anyway.
+    is_source = first is not None and not isinstance(first, Probe | MeasuredUsers)
+
+    sources: list[Source] = []
+    for argument in [first, *others] if is_source else others:
+        if not isinstance(argument, str | Path | ExperimentSpec):
+            raise UsageError(
+                "an experiment is given as the path of its file",
+                value=type(argument).__name__,
+                remedy='chaos.run("pod-kill.yaml", "partition.yaml")',
+            )
+        sources.append(argument)
+    return probe, sources
+
+
+def chaos_of(
+    item: Any, cluster: Cluster, judge: Judge, engines: Engines, *, compare: bool
+) -> Chaos:
+    """Returns the fixture's value. A test that runs no experiment has no subject, and is therefore inconclusive."""
+    state = state_of(item)
+    if cluster.name not in state.by_cluster:
+        state.by_cluster[cluster.name] = Chaos(
+            cluster, state.wanted, judge, engines, compare=compare, _item=item
+        )
+    return state.by_cluster[cluster.name]

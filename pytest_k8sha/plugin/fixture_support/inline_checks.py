@@ -1,0 +1,311 @@
+"""Implements `Cluster.check`, which runs a check of the suites inside another test.
+
+pytest runs every other check, but it cannot run these. It fixes the fixtures of a test at collection, when the ids are
+not known, and it would keep a suite's session fixtures from one call to the next. So `find` loads the check with the
+fixtures of its file and its conftest.py, and `_Request` calls them. They last for one check, whatever their scope, so
+each check sees the current objects of the calling test's namespaces.
+"""
+
+from __future__ import annotations
+
+import inspect
+import runpy
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass, replace
+from difflib import get_close_matches
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.methods.resilience_verbs import DATABASE_CHECKS
+from pytest_k8sha.core.errors import Inconclusive, K8shaError, UsageError, WaitTimeout
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.plugin.collection import twin_checks
+from pytest_k8sha.plugin.collection.requirements import require_of_cluster, unfit_for
+from pytest_k8sha.plugin.fixture_support.fixture_helpers import fresh_namespace
+from pytest_k8sha.plugin.item_state import Needs, judge_of
+from pytest_k8sha.plugin.output.failure_text import compose
+from pytest_k8sha.rules.catalogue import SUITES, CheckSpec, spec_of
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.system_checks import INDEX_FILE, built_in_nodes, third_party_checks
+from pytest_k8sha.suites.twin.allowed_checks import REHEARSALS
+
+if TYPE_CHECKING:
+    import pytest
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.plugin.session import Session
+
+__tracebackhide__ = True  # hide this module's frames in pytest tracebacks
+
+REPLICATION = "AVL-DBS-001"
+"""The check that each database has a primary with replicas. Its result decides which other database checks run."""
+
+
+@dataclass(frozen=True)
+class Check:
+    """A check, with the fixture functions that its file and its conftest.py define."""
+
+    spec: CheckSpec
+    function: Callable[..., Any]
+    fixtures: Mapping[str, Callable[..., Any]]
+
+
+def find(check_id: str) -> Check:
+    """Loads a built-in or third-party check with its fixtures. Raises `UsageError` with similar ids."""
+    path = _test_file(str(check_id))
+    definitions = runpy.run_path(str(path))
+    conftest = path.with_name("conftest.py")
+    if conftest.exists():
+        # As in pytest, a fixture of the test file overrides one of conftest.py.
+        definitions = runpy.run_path(str(conftest)) | definitions
+
+    checks = {}
+    fixtures = {}
+    for name, value in definitions.items():
+        spec = spec_of(value)
+        if spec:
+            checks[spec.id] = spec, value
+        elif hasattr(value, "__wrapped__"):  # pytest does not let a fixture be called directly
+            fixtures[name] = value.__wrapped__
+
+    spec, function = checks[check_id]
+    return Check(spec, function, fixtures)
+
+
+def _test_file(check_id: str) -> Path:
+    """Returns the file of the bundled suites from which pytest would collect a check."""
+    nodes = built_in_nodes([bundled("suites")])
+    if check_id in nodes:
+        return Path(nodes[check_id].rpartition("::")[0])
+
+    third_party = third_party_checks()
+    if check_id in third_party:
+        return bundled("suites", SUITES[check_id[:3]], INDEX_FILE)
+
+    similar = get_close_matches(check_id.upper(), [*nodes, *third_party])
+    hint = f"; similar: {', '.join(similar)}" if similar else ""
+    raise UsageError(
+        "the suites have no such check", value=check_id, remedy=f"`k8sha catalog` lists them{hint}"
+    )
+
+
+@dataclass
+class _Request:
+    """Stands for pytest's ``request`` during one check. Fixtures that the suite does not define come from pytest."""
+
+    outer: pytest.FixtureRequest
+    """The request of the calling test."""
+    fixtures: Mapping[str, Callable[..., Any]]
+    values: dict[str, Any]
+    stack: ExitStack
+    """Collects the teardown of the fixtures."""
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self.outer, name)
+
+    def getfixturevalue(self, name: str) -> Any:
+        """Returns a fixture's value: a given one, else that of the suite's own fixture, else that of pytest's."""
+        if name == "request":
+            return self
+        if name in self.values:
+            return self.values[name]
+
+        if name in self.fixtures:
+            self.values[name] = self.call(self.fixtures[name])
+        else:
+            self.values[name] = self.outer.getfixturevalue(name)
+        return self.values[name]
+
+    def call(self, function: Callable[..., Any]) -> Any:
+        """Calls a check or a fixture with the fixtures that it requests."""
+        for marker in getattr(function, "pytestmark", ()):
+            if marker.name == "usefixtures":
+                for name in marker.args:
+                    self.getfixturevalue(name)
+
+        arguments = {name: self.getfixturevalue(name) for name in _fixture_names(function)}
+        if not inspect.isgeneratorfunction(function):
+            return function(**arguments)
+
+        generator = function(**arguments)
+        self.stack.callback(next, generator, None)  # runs the code after its yield
+        return next(generator)
+
+
+def _fixture_names(function: Callable[..., Any]) -> list[str]:
+    """Returns the parameters that pytest would fill with fixtures: the named ones without a default."""
+    return [
+        name
+        for name, parameter in inspect.signature(function).parameters.items()
+        if parameter.default is parameter.empty
+        and parameter.kind in {parameter.POSITIONAL_OR_KEYWORD, parameter.KEYWORD_ONLY}
+    ]
+
+
+def run(
+    checks: Sequence[Check],
+    session: Session,
+    cluster: Cluster,
+    namespaces: list[str],
+    request: pytest.FixtureRequest,
+    optional: Collection[str] = (),
+    *,
+    preface: str = "",
+) -> None:
+    """Runs the checks. Raises `AssertionError` if one failed, else `Inconclusive` if one did not pass; the message
+    starts with ``preface``. An ``optional`` check may skip all of its subjects; the test's report then lists it."""
+    texts = []
+    has_failed = False
+    printed_remedies: dict[str, str] = {}
+    pending = list(checks)
+    while pending:
+        check = pending.pop(0)
+        spec = check.spec
+        judge, error = _evaluate(check, session, cluster, namespaces, request)
+        verdict, reason = judge.conclude(error)
+        if verdict is Verdict.NOT_EVALUATED and error is None and spec.id in optional:
+            judge.table("checks that do not apply", [{"check": spec.id, "reason": reason}])
+            verdict = Verdict.PASSED
+
+        _copy_measurements(spec, judge, judge_of(request.node))
+        if verdict is Verdict.FAILED:
+            has_failed = True
+        if verdict is not Verdict.PASSED:
+            result = _result(spec, cluster, judge, verdict, reason)
+            texts.append(compose(result, printed=printed_remedies))
+
+        if spec.id == REPLICATION:
+            blocked = _blocked_checks(judge, verdict, optional)
+            ids = [other.spec.id for other in pending if other.spec.id in blocked]
+            if ids:
+                texts.append(
+                    f"Not run, because {spec.id} found no primary with its replicas: {', '.join(ids)}"
+                )
+                pending = [other for other in pending if other.spec.id not in blocked]
+
+    if not texts:
+        return
+
+    message = session.redact("\n\n".join(text for text in [preface, *texts] if text))
+    if has_failed:
+        raise AssertionError(message)
+    raise Inconclusive(message)
+
+
+def _copy_measurements(spec: CheckSpec, judge: Judge, test_judge: Judge) -> None:
+    """Adds the timelines, outages and tables of a check to the report of the calling test."""
+    test_judge.timelines.extend(judge.timelines)
+    for measure in judge.measures:
+        if measure.outage:
+            test_judge.measures.append(replace(measure, name=f"{spec.id} {measure.name}"))
+
+    for name, rows in judge.tables.items():
+        test_judge.table(name, [*test_judge.tables.get(name, []), *rows])
+
+
+def _result(
+    spec: CheckSpec, cluster: Cluster, judge: Judge, verdict: Verdict, reason: str
+) -> dict[str, Any]:
+    """Returns the fields of a record line that `compose` needs."""
+    return {
+        **spec.as_dict(),
+        "check": spec.id,
+        "cluster": cluster.name,
+        # In the declaration, this key says whether the check could run on a copy.
+        "on_copy": cluster.state.provider == "twin" or spec.id.startswith(REHEARSALS),
+        "verdict": verdict,
+        "reason": reason,
+        "controls": [],
+        "findings": [finding.as_dict() for finding in judge.findings],
+        "subjects": judge.count(),
+        "remedy": spec.remedy if verdict is Verdict.FAILED else "",
+    }
+
+
+def _blocked_checks(replication: Judge, verdict: Verdict, optional: Collection[str]) -> set[str]:
+    """Returns the database checks that are not run after this result of the replication check."""
+    if any(_can_take_a_fault(finding) for finding in replication.findings):
+        return set()
+    if verdict is Verdict.FAILED:
+        return set(DATABASE_CHECKS) - set(optional)
+    return set(DATABASE_CHECKS)
+
+
+def await_databases(
+    session: Session,
+    cluster: Cluster,
+    namespaces: list[str],
+    request: pytest.FixtureRequest,
+    timeout: float,
+) -> None:
+    """Waits until there is a database, and each has a primary and replicates. The checks report it if that fails."""
+    check = find(REPLICATION)
+
+    def replicating() -> bool:
+        judge, error = _evaluate(check, session, cluster, namespaces, request)
+        return error is None and judge.conclude()[0] in {Verdict.PASSED, Verdict.NOT_EVALUATED}
+
+    if not cluster.capabilities.missing(check.spec.requires):
+        with suppress(WaitTimeout):
+            eventually(
+                replicating, what="the new databases replicate", timeout=timeout, interval=1.0
+            )
+
+
+def _can_take_a_fault(finding: Finding) -> bool:
+    """Returns whether a database is fit for a fault. A single server is, to see whether it restarts with its data."""
+    return finding.verdict is Verdict.PASSED or finding.code == "no-replica"
+
+
+def _evaluate(
+    check: Check,
+    session: Session,
+    cluster: Cluster,
+    namespaces: list[str],
+    request: pytest.FixtureRequest,
+) -> tuple[Judge, Exception | None]:
+    """Runs one check. Returns its findings, and the error that ended it."""
+
+    def scratch_namespace() -> Iterator[str]:
+        yield from fresh_namespace(session, cluster, None)
+
+    spec = check.spec
+    judge = Judge(rule=spec.title, remedy=spec.remedy)
+    # These replace the fixtures of the same names.
+    values = {
+        "cluster": cluster,
+        "namespaces": namespaces,
+        "_named_namespaces": namespaces,
+        "judge": judge,
+        "_copies": None,  # those of the run have the objects of an earlier time
+    }
+    cluster.snapshot.forget()
+    with ExitStack() as stack:
+        try:
+            names = session.names if spec.suite == "failover" else [cluster.name]
+            evaluation = twin_checks.start(session, names, spec.id, judge)
+            if evaluation:
+                stack.callback(evaluation.stop)
+                stack.callback(evaluation.revise)
+
+            _check_requirements(session, cluster, spec)
+            fixtures = {**check.fixtures, "namespace": scratch_namespace}
+            _Request(request, fixtures, values, stack).call(check.function)
+        except (K8shaError, AssertionError) as error:
+            return judge, error
+    return judge, None
+
+
+def _check_requirements(session: Session, cluster: Cluster, spec: CheckSpec) -> None:
+    """Raises if the run or one of its clusters does not meet the preconditions of a check."""
+    needs = Needs(spec.impact, spec.requires, spec.clusters, spec.promises)
+    unfit = unfit_for(session, needs)
+    if unfit:
+        raise unfit
+
+    for name in session.names if spec.clusters > 1 else [cluster.name]:
+        require_of_cluster(session, name, needs)

@@ -1,0 +1,90 @@
+"""Connects `may` and `can_reach` to the running test. A result explains a failed assertion, and must be used."""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Sequence
+from functools import partial
+from typing import TYPE_CHECKING
+
+import pytest
+
+from pytest_k8sha.core.assertions.answers import ReachResult, YesOrNo, was_read
+from pytest_k8sha.core.errors import (
+    Inconclusive,
+    K8shaError,
+    NotEvaluated,
+    RequestError,
+    UsageError,
+    WaitFailed,
+    WaitTimeout,
+)
+from pytest_k8sha.plugin.item_state import judge_of
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.methods.reach_spec import ReachSpec
+
+__tracebackhide__ = True  # hide this module's frames in pytest tracebacks
+
+TABLE = "connections tested"
+
+
+class Questions:
+    """Follows the results that a test function gets. Those of a fixture may be meant for another test."""
+
+    def __init__(self) -> None:
+        self._results: list[YesOrNo] = []
+
+    def attach(self, cluster: Cluster) -> None:
+        cluster._note_result = self._results.append  # noqa: SLF001 - not for tests
+        cluster._probe_reach = partial(_can_reach, cluster)  # noqa: SLF001 - not for tests
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtest_call(self, item: pytest.Item) -> Generator[None, None, None]:
+        self._results.clear()
+        try:
+            yield
+        except AssertionError as error:
+            _explain(error, self._results)
+            raise
+        finally:
+            # The first line names the policies. The single connections would not fit into a cell.
+            connections = [each for each in self._results if isinstance(each, ReachResult)]
+            texts = [str(each).partition("\n")[0] for each in connections]
+            if texts:
+                judge_of(item).table(TABLE, [{"result": text} for text in dict.fromkeys(texts)])
+
+        for result in self._results:
+            if not was_read(result):
+                raise UsageError(
+                    f"the test never used the result {result!r}",
+                    remedy="put `assert` or `assert not` before the call",
+                )
+
+
+def _can_reach(cluster: Cluster, spec: ReachSpec) -> ReachResult:
+    from pytest_k8sha.rules.tenancy.reach.trial import can_reach
+
+    cluster.require_real_pods("can_reach")
+    try:
+        result = can_reach(cluster, spec)
+    except (NotEvaluated, RequestError, WaitFailed, WaitTimeout) as error:
+        # For NotEvaluated, pytest would skip the test, and CI would stay green.
+        raise Inconclusive(f"the connection could not be tested: {error}") from None
+    except K8shaError as error:
+        raise error.with_traceback(None) from None
+
+    cluster._note_result(result)  # noqa: SLF001 - not for tests
+    return result
+
+
+def _explain(error: AssertionError, results: Sequence[YesOrNo]) -> None:
+    """Puts the full text of the asserted results first. pytest shows only their `repr`, and shortens a long one."""
+    message = str(error)
+    asserted = {repr(result): str(result) for result in results if repr(result) in message}
+    texts = [text for text in asserted.values() if not message.startswith(text.partition("\n")[0])]
+    if texts:
+        error.args = ("\n".join([*texts, message]),)
+    elif results and not asserted:
+        # As in `assert not any(…)`, where pytest does not see the result.
+        error.add_note(f"the last result before the failure: {results[-1]}")

@@ -1,0 +1,120 @@
+"""Turns the arguments of `Cluster.writes` into the stores that it writes to."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.disaster_recovery.databases import operators, selection, write_store
+from pytest_k8sha.faults.service_tests.applied_workloads import is_custom
+from pytest_k8sha.faults.service_tests.writes.continuous import WritesSetup
+from pytest_k8sha.faults.service_tests.writes.functions import (
+    Entries,
+    FunctionStore,
+    require_function,
+)
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.methods.write_verbs import WritesSpec
+    from pytest_k8sha.disaster_recovery.databases.database import Database
+    from pytest_k8sha.plugin.session import Session
+
+__tracebackhide__ = True  # hide this module's frames in pytest tracebacks
+
+
+@dataclass
+class WriteStores:
+    """Raises `UsageError` for invalid arguments. ``namespaces`` returns those that the test uses on ``cluster``."""
+
+    session: Session
+    cluster: Cluster
+    spec: WritesSpec
+    namespaces: Callable[[], Sequence[str]]
+
+    def __post_init__(self) -> None:
+        spec = self.spec
+        if spec.standby is not None and not isinstance(spec.standby, Cluster):
+            remedy = 'pass one of the fleet, such as fleet["west"]'
+            raise UsageError("the standby is no cluster", value=spec.standby, remedy=remedy)
+        if spec.standby is self.cluster:
+            raise UsageError("the standby must be another cluster", value=self.cluster.name)
+
+        if self._is_database:
+            if spec.read is not None:
+                remedy = "leave it out; a namespace is passed as namespace=…"
+                raise UsageError("a database takes no read function", remedy=remedy)
+            return
+
+        require_function(spec.write, "write", "cluster", "key", "value")
+        require_function(spec.read, "read", "cluster")
+        if spec.namespace:
+            remedy = "name it inside the write and read functions"
+            raise UsageError("`namespace` applies to a database only", remedy=remedy)
+
+    @property
+    def _is_database(self) -> bool:
+        return isinstance(self.spec.write, str | Mapping)
+
+    @contextmanager
+    def opened(self) -> Iterator[WritesSetup]:
+        """Yields the stores, once the workloads that the test has applied are ready."""
+        self.cluster.await_applied()
+        if self.spec.standby:
+            self.spec.standby.await_applied()
+
+        with ExitStack() as stack:
+            yield self._databases(stack) if self._is_database else self._functions()
+
+    def _functions(self) -> WritesSetup:
+        spec = self.spec
+        entries = Entries()
+        primary = FunctionStore(self.cluster, spec.write, spec.read, entries)
+
+        standby = None
+        if spec.standby:
+            standby = FunctionStore(spec.standby, spec.write, spec.read, entries)
+        return WritesSetup(primary, standby, self._running_pods)
+
+    def _databases(self, stack: ExitStack) -> WritesSetup:
+        spec = self.spec
+        table = nonce("k8sha").replace("-", "_")
+        database = self._find_database(self.cluster)
+
+        standby = None
+        if spec.standby:
+            copy = self._find_database(spec.standby)
+            standby = stack.enter_context(write_store.standby_store(spec.standby.name, copy, table))
+
+        opening = write_store.primary_store(self.cluster.name, database, table, spec.timeout)
+        return WritesSetup(stack.enter_context(opening), standby, self._running_pods)
+
+    def _find_database(self, cluster: Cluster) -> Database:
+        cluster.require_real_pods("writes")
+        obj = cluster.get(self.spec.write, self.spec.namespace)
+        if not obj["metadata"].get("namespace"):
+            raise UsageError("a database must be in a namespace", value=obj["kind"])
+        if is_custom(obj):
+            selection.await_pods(cluster, obj)
+
+        config = self.session.config
+        answers = config.hook.pytest_k8sha_stateful_plugs(config=config)
+        plugins = [operator for answer in answers for operator in answer]
+        entries = self.session.restore_plan(cluster).databases
+
+        databases = operators.discover(cluster, [obj["metadata"]["namespace"]], entries, plugins)
+        return selection.database_of(cluster, obj, databases)
+
+    def _running_pods(self) -> set[str]:
+        """Returns the UIDs of the pods, except those that are being deleted or end by themselves."""
+        uids = set()
+        for namespace in filter(None, {*self.namespaces(), self.spec.namespace}):
+            for pod in self.cluster.resource("v1", "Pod").list(namespace):
+                if not is_being_deleted(pod) and pod["spec"].get("restartPolicy") == "Always":
+                    uids.add(pod["metadata"]["uid"])
+        return uids

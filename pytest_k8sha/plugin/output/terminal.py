@@ -1,0 +1,195 @@
+"""The summary of verdicts at the end of the terminal output."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core import commands
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.runtime.pytest_command import TODO_LIST_PLUGIN
+from pytest_k8sha.core.text import one_line
+from pytest_k8sha.plugin.output.failure_text import Body
+from pytest_k8sha.plugin.output.objective_lines import objective_lines
+
+if TYPE_CHECKING:
+    from pytest_k8sha.plugin.recording.results import Results
+    from pytest_k8sha.plugin.session import Session
+
+WORST = 5
+"""The most unusable clusters, and the most leftovers, that are listed."""
+TABLE_ROWS = 12
+TODO_LIST = TODO_LIST_PLUGIN
+"""``-p no:k8sha-todo-list`` omits the problems from the summary. `k8sha run` passes it, and prints them itself."""
+_MARKUP = {
+    Verdict.PASSED: {"green": True},
+    Verdict.FAILED: {"red": True},
+    Verdict.INCONCLUSIVE: {"yellow": True},
+}
+
+
+class Terminal:
+    """The terminal summary. pytest shows failures and skips; this adds the verdicts that pytest does not know."""
+
+    def __init__(self, session: Session, results: Results) -> None:
+        self.session = session
+        self.results = results
+
+    def pytest_terminal_summary(self, terminalreporter: Any) -> None:
+        self._inconclusive(terminalreporter)
+        self._short_summary(terminalreporter)
+        if (
+            self.results.results
+            or self.results.unusable
+            or self.session.leftovers
+            or self.results.problem
+        ):
+            self._totals(terminalreporter)
+
+    def _inconclusive(self, tr: Any) -> None:
+        """Shows inconclusive tests in the format of pytest's failures."""
+        reports = tr.getreports("inconclusive")
+        if not reports or tr.config.option.tbstyle == "no":
+            return
+
+        tr.write_sep("=", "INCONCLUSIVE")
+        for report in reports:
+            tr.write_sep("_", report.head_line or report.nodeid, yellow=True, bold=True)
+            report.toterminal(tr._tw)  # noqa: SLF001 - the only writer that a longrepr can be shown with
+            if tr.config.option.showcapture != "no":
+                for title, content in report.sections:
+                    tr.write_sep("-", title)
+                    tr.line(content.rstrip())
+
+    def _short_summary(self, tr: Any) -> None:
+        """Prints one line per verdict that is neither passed nor failed, like pytest's short summary."""
+        # Inconclusive tests are listed one by one, with the count 0. Equal reasons for a skip are counted.
+        lines: Counter[str] = Counter()
+        if set(tr.reportchars) & {"f", "E"}:
+            for report in tr.getreports("inconclusive"):
+                lines[f"INCONCLUSIVE {report.nodeid} - {Body.message(report.k8sha)}"] = 0
+
+        if "s" in tr.reportchars:
+            absent = {result["nodeid"] for result in self.results.absent}
+            for report in tr.getreports("not evaluated"):
+                result = report.k8sha
+                if result["nodeid"] in absent:
+                    lines["checks of systems that are not installed"] += 1
+                else:
+                    lines[f"{result['check'] or report.nodeid}: {result['reason']}"] += 1
+        if lines:
+            tr.write_sep("=", "inconclusive and not evaluated")
+
+        for text, count in lines.items():
+            tr.write_line(
+                one_line(f"NOT EVALUATED [{count}] {text}" if count else text), yellow=not count
+            )
+
+    def _totals(self, tr: Any) -> None:
+        """Prints the section on clusters: the overview of the record if there is one, and otherwise a table."""
+        tr.write_sep("=", "clusters (k8sha)")
+        results = self.results
+        for result in results.results:
+            for verdict, text in objective_lines(result):
+                tr.write_line(text, **_MARKUP.get(verdict, {}))
+
+        closing = []
+        if results.absent:
+            closing.append(self._grand_total())
+        if self.session.example_fleet:
+            closing.append(
+                "these are the results of an example cluster; name your own with --k8sha-cluster"
+            )
+        if results.model and results.model.carried_over:
+            count = f"{results.model.carried_over} of {len(results.model.results)}"
+            closing.append(f"results from earlier runs in the same record: {count}")
+        if results.nothing_evaluated:
+            closing.append("no check was evaluated, so nothing is proved; the exit code is 5")
+        if self.session.kept and self.session.staying:
+            command = commands.command("k8sha down {}", list(self.session.kept))
+            closing.append(f"kept: {' '.join(self.session.kept)}; delete with `{command}`")
+
+        closing += [
+            f"{label}: {path}"
+            for label, path in (("report", results.report), ("record", results.path))
+            if path
+        ]
+        if (
+            results.model
+            and results.path
+            and not results.problem
+            and not tr.config.pluginmanager.is_blocked(TODO_LIST)
+        ):
+            from pytest_k8sha.reports.terminal import Overview, arguments_for
+
+            overview = Overview(
+                results.model, arguments=arguments_for([results.path]), closing=closing
+            )
+            lines = overview.details() if tr.config.option.verbose > 0 else overview.all_lines()
+            for number, line in enumerate(lines):
+                tr.write_line(line, bold=number == 0)
+            return
+
+        self._table(tr)
+        for line in closing:
+            tr.write_line(one_line(line))
+
+        if results.problem:
+            tr.write_line(results.problem, red=True)
+
+    def _grand_total(self) -> str:
+        """Counts the results as pytest does, with the checks of absent systems, which the rest of the section omits."""
+        counts = Counter(result["verdict"] for result in self.results.results)
+        parts = [f"{counts[verdict]} {verdict}" for verdict in Verdict if counts[verdict]]
+        return (
+            f"{counts.total()} tests, including {len(self.results.absent)} for systems that are not installed: "
+            + ", ".join(parts)
+        )
+
+    def _table(self, tr: Any) -> None:
+        """Shows the totals by cluster and suite, for a run without a record to take the problems from."""
+        from pytest_k8sha.reports.screen import cut
+
+        for (cluster, suite), counts in self._rows().items():
+            tr.write(f"{cluster or '-':<12} {suite:<14}")
+            for verdict in Verdict:
+                if counts[verdict]:
+                    tr.write(f" {counts[verdict]} {verdict}", **_MARKUP.get(verdict, {}))
+            tr.line("")
+
+        unusable = [
+            f"{name:<12} cannot be used; tests that did not run because of it: {facts['unjudged']}"
+            for name, facts in self.results.unusable.items()
+        ]
+        _write_first(tr, unusable, red=True)
+
+        leftovers = []
+        for item in self.session.leftovers:
+            where = f" on {item['cluster']}" if item["cluster"] else ""
+            line = (
+                f"left behind: {item['what']}{where}: {item['problem']}; remedy: {item['remedy']}"
+            )
+            leftovers.append(cut(line, 3))
+        _write_first(tr, leftovers, yellow=True)
+
+    def _rows(self) -> dict[tuple[str, str], Counter[str]]:
+        """Counts the verdicts by cluster and suite. Too many rows are summed up in one."""
+        rows: dict[tuple[str, str], Counter[str]] = {}
+        total: Counter[str] = Counter()
+        for (cluster, suite, verdict), count in sorted(self.results.shown_totals.items()):
+            rows.setdefault((cluster, suite), Counter())[verdict] += count
+            total[verdict] += count
+
+        if len(rows) <= TABLE_ROWS:
+            return rows
+
+        clusters = {cluster for cluster, _ in rows}
+        return {(f"{len(clusters)} clusters", "all suites"): total}
+
+
+def _write_first(tr: Any, lines: list[str], **markup: bool) -> None:
+    """Writes the first lines, and the number of the others."""
+    for line in lines[:WORST]:
+        tr.write_line(line, **markup)
+    if len(lines) > WORST:
+        tr.write_line(f"and {len(lines) - WORST} more", **markup)

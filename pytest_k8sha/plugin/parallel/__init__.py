@@ -1,0 +1,4 @@
+"""Shares the clusters of a run among the processes of pytest-xdist.
+
+Start with `xdist`.
+"""

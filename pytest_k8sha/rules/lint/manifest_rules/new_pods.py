@@ -1,0 +1,60 @@
+"""Applies the rules by which a cluster's checks predict a rejected pod to the pod templates of manifests."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.rules.lint.declarations import set_rule
+from pytest_k8sha.rules.lint.tenants.limits import REJECTED
+from pytest_k8sha.rules.workloads.restarts import kubelet
+from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
+from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod
+from pytest_k8sha.rules.workloads.workload import Workload
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.rules.lint.whole_set import WholeSet
+
+
+@set_rule(REJECTED, reads="security contexts")
+def rejected_by_kubelet(whole_set: WholeSet) -> Iterator[Finding]:
+    """Reports what AVL-STA-006 finds without nodes."""
+    for pod in whole_set.scope.pods:
+        if not pod.containers:
+            continue
+
+        for finding in kubelet.rejections(pod.owner, {"spec": pod.spec}, nodes=()):
+            if finding.is_failed and "$" not in finding.code:
+                at = pod.location / "spec" / "securityContext"
+                yield REJECTED.failed(finding.code, at, finding.seen, finding.remedy)
+
+
+@set_rule(REJECTED, reads="ValidatingAdmissionPolicies")
+def denied_by_policies(whole_set: WholeSet) -> Iterator[Finding]:
+    """Reports what AVL-STA-005 finds. It is a warning, because defaults and webhooks change a pod before that."""
+    scope = whole_set.scope
+    if not scope.objects("admissionregistration.k8s.io", "ValidatingAdmissionPolicyBinding"):
+        return
+
+    from pytest_k8sha.rules.workloads.restarts.admission import Admission  # few inputs need it
+
+    admission = Admission(Lookup(scope.objects), minor=0)  # only Pod Security needs the version
+    for pod in scope.pods:
+        # A policy selects namespaces by their labels.
+        if not pod.containers or pod.namespace not in scope.by_name("", "Namespace"):
+            continue
+
+        template = value_at(pod.owner, ".".join(map(str, pod.location.path))) or pod.owner
+        limits = list(scope.by_name("", "LimitRange", pod.namespace).values())
+        next_pod = NextPod(Workload(pod.owner), template, None, [], limits)
+        try:
+            findings = list(admission.configured(next_pod))
+        except KeyError:  # a policy or binding lacks a required field, which LNT-002 reports
+            return
+
+        for finding in findings:
+            if finding.is_failed:
+                at = pod.location / "spec"
+                yield REJECTED.failed(finding.code, at, finding.seen, finding.remedy, "warning")

@@ -1,0 +1,220 @@
+"""Reads the quotas and LimitRanges of a namespace, and builds containers of the sizes that they allow."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from fractions import Fraction
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.quantity import format_quantity, parse
+from pytest_k8sha.core.kubernetes.quota_scopes import (
+    ORDINARY,
+    PodTraits,
+    Scope,
+    scopes_of,
+    uncounted,
+)
+from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.rules.tenancy import pod_variants
+from pytest_k8sha.rules.tenancy.resource_usage.quota_remedies import QuotaRemedies
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
+
+BOUNDED = (
+    "pods",
+    "requests.cpu",
+    "requests.memory",
+    "limits.cpu",
+    "limits.memory",
+    "persistentvolumeclaims",
+    "requests.storage",
+    "services.loadbalancers",
+    "services.nodeports",
+)
+"""The shared resources that one tenant can exhaust: node capacity, volumes, addresses and ports."""
+
+COMPUTE = ("cpu", "memory")
+SMALL = {"cpu": Fraction(1, 100), "memory": Fraction(16 * 2**20)}
+"""The request of a container whose size does not matter: 10m and 16Mi, or the minimum of the LimitRange."""
+HUGE = {"cpu": Fraction(10**6), "memory": Fraction(2**50)}
+"""More than any cluster has."""
+STEP = {"cpu": Fraction(1, 1000), "memory": Fraction(1)}
+"""The smallest difference between two sizes."""
+
+
+ALIASES = {"cpu": "requests.cpu", "memory": "requests.memory"}
+"""A quota may omit the ``requests.`` prefix."""
+
+
+@dataclass(frozen=True)
+class Quota:
+    """The current state of a ResourceQuota. ``classes`` are the PriorityClasses in its scope."""
+
+    name: str
+    hard: dict[str, Fraction]
+    used: dict[str, Fraction]
+    scoped: bool
+    classes: frozenset[str] = frozenset()
+    scopes: tuple[Scope, ...] = ()
+
+    @property
+    def counts_ordinary_pods(self) -> bool:
+        """Whether it counts a pod that has resource requests, but no deadline or priority class."""
+        return all(scope.matches(ORDINARY) for scope in self.scopes)
+
+    def left(self, resource: str) -> Fraction:
+        """Returns how much of a resource is still unused."""
+        return self.hard[resource] - self.used.get(resource, Fraction(0))
+
+
+def quotas(cluster: Cluster, namespace: str) -> list[Quota]:
+    """The quotas of a namespace. Those whose status was not computed yet count as unused."""
+    return [quota_of(item) for item in cluster.snapshot.current("v1", "ResourceQuota", namespace)]
+
+
+def quota_of(item: Mapping[str, Any]) -> Quota:
+    """Converts a ResourceQuota object."""
+    spec = item.get("spec") or {}
+    status = item.get("status") or {}
+    hard: dict[str, Fraction] = {}
+    # A quota may have both names of a resource.
+    for name, amount in (spec.get("hard") or {}).items():
+        _narrow(hard, {ALIASES.get(name, name): amount}, min)
+
+    used = {}
+    for name, amount in (status.get("used") or {}).items():
+        used[ALIASES.get(name, name)] = parse(amount)
+
+    scopes = scopes_of(spec)
+    classes: set[str] = set()
+    for scope in scopes:
+        if scope.name == "PriorityClass" and scope.operator == "In":
+            classes |= scope.values
+
+    return Quota(name_of(item), hard, used, bool(scopes), frozenset(classes), scopes)
+
+
+def bounded(
+    namespace: str, quotas: Sequence[Quota], remedies: QuotaRemedies | None = None
+) -> Iterator[Finding]:
+    """Checks that each exhaustible resource has a quota, or several that together count every pod."""
+    for resource in BOUNDED:
+        # The API server accepts any name after count/, but only counts object kinds.
+        names = {resource} if "." in resource else {resource, f"count/{resource}"}
+        bounding = [q for q in quotas if names & q.hard.keys()]
+        uncounted_pods = unbounded(bounding, resource)
+        by = f"by quota {', '.join(q.name for q in bounding)}"
+        if not bounding:
+            observation = "no quota bounds it"
+        elif uncounted_pods:
+            missed = str(uncounted_pods[0])
+            if resource in {"persistentvolumeclaims", "requests.storage"}:
+                missed = "every claim"
+            observation = f"bounded only within a scope, {by}: not for {missed}"
+        else:
+            observation = f"bounded {by}"
+
+        yield Finding.that(
+            bool(bounding) and not uncounted_pods,
+            f"{namespace}: {resource}",
+            observation,
+            about=ObjectRef.for_namespace(namespace),
+            remedy=(remedies or QuotaRemedies()).add_quota(resource),
+            name=f"Namespace {namespace}",
+            code=f"missing-quota:{resource}",
+            field="spec.hard",
+        )
+
+
+def left(quotas: Iterable[Quota], *resources: str) -> Fraction | None:
+    """Returns the smallest remaining quota of these resources for an ordinary pod; None if no quota limits them."""
+    counting = [quota for quota in quotas if quota.counts_ordinary_pods]
+    return min(
+        (q.left(resource) for q in counting for resource in resources if resource in q.hard),
+        default=None,
+    )
+
+
+def unbounded(quotas: Iterable[Quota], resource: str) -> list[PodTraits]:
+    """Returns the pods that none of these quotas counts, although all name the resource. BestEffort pods request
+    neither CPU nor memory. A quota with pod scopes counts no claims."""
+    if resource == "persistentvolumeclaims":
+        quotas = [quota for quota in quotas if not quota.scopes]
+    return uncounted([quota.scopes for quota in quotas], best_effort=resource == "pods")
+
+
+@dataclass
+class Bounds:
+    """The strictest bounds of all LimitRanges of a namespace for one type, by resource.
+
+    ``least``, ``most``, ``ratio``, ``default`` and ``request`` stand for the fields min, max,
+    maxLimitRequestRatio, default and defaultRequest. ``names`` are those of the LimitRanges.
+    """
+
+    least: dict[str, Fraction] = field(default_factory=dict)
+    most: dict[str, Fraction] = field(default_factory=dict)
+    ratio: dict[str, Fraction] = field(default_factory=dict)
+    default: dict[str, Fraction] = field(default_factory=dict)
+    request: dict[str, Fraction] = field(default_factory=dict)
+    names: list[str] = field(default_factory=list)
+
+    def small(self, resource: str) -> Fraction:
+        """Returns the `SMALL` size of a resource, moved into the allowed range."""
+        least = max(SMALL[resource], self.least.get(resource, Fraction(0)))
+        return min(least, self.most.get(resource, least))
+
+
+def bounds(cluster: Cluster, namespace: str, kind: str = "Container") -> Bounds:
+    """Reads the limit ranges of a namespace; ``kind`` is Container, Pod or PersistentVolumeClaim."""
+    merged = Bounds()
+    for limits in cluster.snapshot.current("v1", "LimitRange", namespace):
+        for item in limits["spec"].get("limits") or []:
+            if item.get("type") != kind:
+                continue
+
+            merged.names.append(name_of(limits))
+            _narrow(merged.least, item.get("min"), max)
+            _narrow(merged.most, item.get("max"), min)
+            _narrow(merged.ratio, item.get("maxLimitRequestRatio"), min)
+            _narrow(merged.default, item.get("default"), min)
+            _narrow(merged.request, item.get("defaultRequest"), min)
+    return merged
+
+
+def _narrow(
+    limits: dict[str, Fraction], quantities: Mapping[str, str] | None, strictest: Any
+) -> None:
+    """Merges quantities into ``limits``. ``strictest`` is ``min`` or ``max``, and chooses between two values."""
+    for resource, text in (quantities or {}).items():
+        value = parse(text)
+        limits[resource] = strictest(limits[resource], value) if resource in limits else value
+
+
+def sized(
+    tenant: Tenant,
+    limits: Mapping[str, Fraction],
+    requests: Mapping[str, Fraction],
+    *,
+    copies: int = 1,
+    **spec: Any,
+) -> dict[str, Any]:
+    """Returns a compliant pod with ``copies`` containers of this size."""
+    resources = {
+        "limits": {name: format_quantity(value) for name, value in limits.items()},
+        "requests": {name: format_quantity(value) for name, value in requests.items()},
+    }
+    containers = [
+        pod_variants.container(tenant, f"main-{n}", resources=resources) for n in range(copies)
+    ]
+    return pod_variants.pod(tenant, containers=containers, **spec)
+
+
+def small(tenant: Tenant, bound: Bounds, **spec: Any) -> dict[str, Any]:
+    """Returns a compliant pod with the smallest allowed requests."""
+    size = {resource: bound.small(resource) for resource in COMPUTE}
+    return sized(tenant, size, size, **spec)

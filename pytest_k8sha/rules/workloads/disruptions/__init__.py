@@ -1,0 +1,4 @@
+"""Voluntary disruptions: PodDisruptionBudgets for drains, and update strategies for rollouts.
+
+Start with `budgets` or `updates`.
+"""

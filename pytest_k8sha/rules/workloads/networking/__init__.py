@@ -1,0 +1,4 @@
+"""How requests reach a workload: Services, Ingresses and routes.
+
+Start with `service_frontends`.
+"""

@@ -1,0 +1,172 @@
+"""The weaknesses of spread constraints, and the remedies that the rules in `spread` recommend."""
+
+from __future__ import annotations
+
+from itertools import islice
+from typing import NamedTuple
+
+from pytest_k8sha.core.kubernetes.quantity import scaled
+from pytest_k8sha.core.kubernetes.selectors import text
+from pytest_k8sha.rules.workloads.custom_kinds import revision_labels
+from pytest_k8sha.rules.workloads.fixes import spreading
+from pytest_k8sha.rules.workloads.model import ZONE, Inventory, Object, Workload
+from pytest_k8sha.rules.workloads.pod_placement.confinement import confinement
+from pytest_k8sha.rules.workloads.scheduler.spread_terms import (
+    CONSTRAINTS,
+    Term,
+    own_labels,
+    terms_of,
+)
+from pytest_k8sha.rules.workloads.scheduler.topology import PLACES, Topology
+
+COMPARED = 10
+"""The number of other workloads that are examined for a selector that matches many."""
+
+
+class Weakness(NamedTuple):
+    """Why a workload is not spread. Without a ``remedy``, the finding gets the usual one."""
+
+    code: str
+    observation: str
+    remedy: str = ""
+    field: str = CONSTRAINTS
+
+
+def terms_over(topology: Topology, workload: Workload, key: str) -> list[Term]:
+    """Returns the spread constraints and anti-affinity terms of a workload for `HOST` or `ZONE`."""
+    return [term for term in terms_of(workload) if topology.canonical_key(term.key) == key]
+
+
+def counts_other_pods(topology: Topology, workload: Workload, term: Term) -> Weakness | None:
+    """Finds a constraint that also counts other pods, which can balance a domain that has all replicas.
+
+    Those are the pods of another workload, or the old pods during a rolling update.
+    """
+    if not term.is_constraint or term.per_revision:
+        return None
+
+    inventory = topology.inventory
+    domain = PLACES[topology.canonical_key(term.key)]
+    other = _other_workload(inventory, workload, term)
+    if other:
+        field = f"{term.field}.labelSelector"
+        effect = f"its own replicas may share one {domain}"
+        observation = (
+            f"its labelSelector {text(term.selector)} also counts the pods of {other}, so {effect}"
+        )
+        remedy = f"set {field} to {own_labels(workload)}"
+        return Weakness("spread-selector-too-broad", observation, remedy, field)
+
+    strategy = workload.spec.get("strategy") or {}
+    if workload.kind != "Deployment" or strategy.get("type") == "Recreate":
+        return None
+
+    replicas = inventory.wanted(workload)
+    max_surge = (strategy.get("rollingUpdate") or {}).get("maxSurge", "25%")
+    surge = min(replicas, scaled(max_surge, replicas, up=True))
+    remaining_domains = len(topology.domains(topology.specs(workload), term.key)) - 1
+    # The last new pod joins all others only if each other domain still has enough old pods.
+    if not 0 < remaining_domains * (replicas - term.max_skew) <= surge:
+        return None
+
+    field = f"{term.field}.matchLabelKeys"
+    effect = f"all {replicas} new pods may end up in one {domain}"
+    observation = f"the constraint also counts the old pods during a rolling update, so {effect}"
+    remedy = f"set {field}: [{revision_labels()[workload.kind]}]"
+    return Weakness("spread-counts-old-pods", observation, remedy, field)
+
+
+def _other_workload(inventory: Inventory, workload: Workload, term: Term) -> Workload | None:
+    """A workload that the selector matches too. Those behind a common Service or of one operator are meant to be
+    spread together, such as a canary or one StatefulSet for each zone."""
+    if workload.operator or workload.controllers:
+        return None
+
+    templates = inventory.indexes.template_labels(workload.namespace)
+    for other in islice(templates.select(term.selector), COMPARED):
+        if str(other) == str(workload) or not other.scalable or not other.replicas:
+            continue
+        if other.labels == workload.labels:  # no selector could tell their pods apart
+            continue
+
+        theirs = {service["metadata"]["name"] for service in inventory.services_of(other)}
+        ours = {service["metadata"]["name"] for service in inventory.services_of(workload)}
+        if theirs.isdisjoint(ours):
+            return other
+    return None
+
+
+def spread_remedy(
+    topology: Topology, workload: Workload, key: str, *, restart: bool = False
+) -> str:
+    """Returns the steps that remove what confines the workload, and then add a constraint unless it has one."""
+    steps = []
+    cause = confinement(topology, workload, key)
+    if cause:
+        steps.append(cause.remedy)
+
+    replicas = max(2, topology.inventory.wanted(workload))
+    terms = terms_over(topology, workload, key)
+    binding = [term for term in terms if term.binds(replicas)]
+    if binding:
+        gap = counts_other_pods(topology, workload, binding[0])
+        if gap:
+            steps.append(gap.remedy)
+    else:
+        # DoNotSchedule excludes the nodes that lack the label.
+        unlabeled = _unlabeled_nodes(topology, workload, key)
+        if unlabeled:
+            first = min(unlabeled)
+            steps.append(
+                f"label {first} and all other nodes with {key}, or the constraint excludes them"
+            )
+
+        may_require = bool(cause) or not _could_block(topology, workload, key)
+        steps.append(_constraint_step(workload, key, terms, may_require=may_require))
+
+    # A restart does not move a pod away from its volume.
+    if restart and not (cause and cause.code == "volume-affinity"):
+        steps.append("restart the pods one at a time, so that the scheduler spreads them")
+    return "; then ".join(steps)
+
+
+def _unlabeled_nodes(topology: Topology, workload: Workload, key: str) -> list[str]:
+    """Returns the nodes that accept the workload's pods, and lack a topology label."""
+    labeled = topology.inventory.domains_by_node(key)
+    if len(labeled) == len(topology.nodes):
+        return []
+
+    accepting = topology.matching(topology.specs(workload)[0])
+    return [node for node in accepting if node not in labeled]
+
+
+def _constraint_step(workload: Workload, key: str, terms: list[Term], *, may_require: bool) -> str:
+    """Returns the step of a remedy that adds a constraint over ``key``, or corrects one of the ``terms``."""
+    # The API server rejects two constraints with the same topologyKey and whenUnsatisfiable.
+    existing = [term for term in terms if term.is_constraint and (term.selects_self or term.hard)]
+    action = f"change {existing[0].field} to" if existing else f"add to {CONSTRAINTS}"
+
+    mode = "ScheduleAnyway (DoNotSchedule could leave a pod Pending)"
+    if may_require:
+        mode = "DoNotSchedule"
+
+    label = revision_labels().get(workload.kind)
+    revision = f", matchLabelKeys: [{label}]" if label else ""
+    return (
+        f"{action}: topologyKey: {key}, maxSkew: 1, whenUnsatisfiable: {mode}, nodeTaintsPolicy: Honor, "
+        f"labelSelector: {own_labels(workload)}{revision}"
+    )
+
+
+def _could_block(topology: Topology, workload: Workload, key: str) -> bool:
+    """Whether a new required constraint could conflict with the others. One over nodes comes with one over zones."""
+    new = {"nodeTaintsPolicy": "Honor", "labelSelector": {"matchLabels": workload.labels}}
+    by_key: dict[str, Object] = {}
+    if topology.zoned:
+        by_key[ZONE] = new | {"topologyKey": ZONE}
+    for term in terms_of(workload):
+        if term.is_constraint and term.hard:
+            by_key[term.key] = term.obj | {"nodeTaintsPolicy": "Honor"}
+    by_key[key] = new | {"topologyKey": key}
+
+    return spreading.blocks(topology, workload, list(by_key.values()))

@@ -1,0 +1,4 @@
+"""The number of replicas: autoscalers, and the workloads that must not be scaled.
+
+Start with `autoscalers`.
+"""

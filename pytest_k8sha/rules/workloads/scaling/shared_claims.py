@@ -1,0 +1,115 @@
+"""The advice for a workload whose replicas would share data, or would conflict: another replica needs a decision."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.rules.workloads import namespaces, operators, state
+from pytest_k8sha.rules.workloads.objects import value_at
+from pytest_k8sha.rules.workloads.scaling import singletons
+
+if TYPE_CHECKING:
+    from pytest_k8sha.rules.workloads.model import Inventory
+    from pytest_k8sha.rules.workloads.workload import Workload
+
+ADD_REPLICAS = (
+    "Add replicas only where the pods keep no data and may run at the same time; a database needs replication with "
+    "failover."
+)
+"""For the remedy of a check, which must be right for any workload."""
+
+_CONTROLLER = re.compile(r"\b(controller|operator|scheduler|exporter)\b")
+_REPLICATED = re.compile(
+    r"\b(ingress|traefik|kong|coredns|kube-dns|webhook|istiod|metrics-server)|gateway\b"
+)
+"""Matches the names of add-on components that are made to run several replicas."""
+
+
+def decision(workload: Workload) -> str:
+    """The choices for a workload that must not simply get another replica; empty for any other workload."""
+    reason = singletons.exemption(workload.pod)
+    if reason:
+        return f"accept an outage while its pod is replaced: {reason}"
+
+    if workload.derived:
+        replicas_field: str | None = workload.replicas_field
+    else:
+        replicas_field = operators.fields_of(workload.operator).get("replicas")
+    # An operator that has a replica count gives a new replica its data.
+    if replicas_field or not state.may_keep_data(workload):
+        return ""
+
+    data = f"its data ({', '.join(state.data_volumes(workload)) or 'in the pod'})"
+    if workload.replicas > 1:
+        return f"decide whether it needs another member, and add one only by a procedure that replicates {data}"
+
+    choices = "move the data to a database or object store"
+    if state.is_database(workload):
+        # The same for all databases, so that their entry of the to-do list can show it.
+        data = "its data"
+        choices = (
+            "set up replication with failover, move to an operator or a managed service that does"
+        )
+
+    return f"decide how to protect {data}, which more replicas would not replicate: {choices}, or accept the outage"
+
+
+def is_replicated(workload: Workload) -> bool:
+    """Whether the workload is known to work with several pods at once."""
+    if workload.replicas > 1:
+        return True
+
+    # A team's own "payment-gateway" only has a similar name.
+    return _is_of_add_on(workload) and bool(_REPLICATED.search(workload.name))
+
+
+def _is_of_add_on(workload: Workload) -> bool:
+    return namespaces.is_system(workload.namespace) or namespaces.is_add_on(workload.namespace)
+
+
+def stops_first(workload: Workload) -> bool:
+    """Whether an update stops the only pod before it starts another. That is no default, so somebody chose it."""
+    if workload.replicas != 1:
+        return False
+
+    strategy = workload.spec.get("strategy") or {}
+    max_surge = value_at(strategy, "rollingUpdate.maxSurge")
+    return strategy.get("type") == "Recreate" or max_surge in {0, "0%"}
+
+
+def is_single_by_choice(inventory: Inventory, workload: Workload) -> bool:
+    """Whether one replica and the strategy Recreate say that the owner accepts an outage to never run two pods.
+
+    A database has this strategy because of its volume, which says nothing about the outage.
+    """
+    if workload.replicas != 1 or value_at(workload.spec, "strategy.type") != "Recreate":
+        return False
+    return not (inventory.indexes.autoscaler_of(workload) or state.is_database(workload))
+
+
+def may_run_alone(workload: Workload) -> bool:
+    """Whether only the documentation of its program can tell if a second replica is safe."""
+    if workload.replicas > 1 or workload.operator or _REPLICATED.search(workload.name):
+        return False
+    if workload.kind == "StatefulSet" or _CONTROLLER.search(workload.name):
+        return True
+    return _is_of_add_on(workload)
+
+
+def qualified(workload: Workload, remedy: str) -> str:
+    """A remedy that runs more pods at once, with its condition, or else the decision that replaces it."""
+    choices = decision(workload)
+    if choices:
+        return choices
+
+    if stops_first(workload):
+        return (
+            f"if two pods may run at once, {remedy}; otherwise accept the outage, because its update strategy may be "
+            "there to prevent that"
+        )
+    if may_run_alone(workload):
+        return f"accept the outage, unless two pods may run at once, as with leader election; if so, {remedy}"
+    if workload.replicas == 1 and not (workload.operator or is_replicated(workload)):
+        return f"if two pods may run at once, {remedy}"
+    return remedy

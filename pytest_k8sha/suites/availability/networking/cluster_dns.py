@@ -1,0 +1,373 @@
+"""The share of DNS queries that fail while a pod of the cluster DNS, or its node, is lost.
+
+This machine sends the queries through a temporary NodePort Service that selects the same pods as the cluster's DNS
+Service. Each query is sent once, whereas a resolver in a pod makes two attempts.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core import durations
+from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated
+from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.faults.probes.availability import Probe, availability
+from pytest_k8sha.faults.probes.cluster_health import failure_domains, managed_control_plane
+from pytest_k8sha.faults.probes.measurement import Measurement
+from pytest_k8sha.faults.probes.node_ports import node_address, node_port
+from pytest_k8sha.faults.probes.node_tunnel import unreachable_node
+from pytest_k8sha.faults.probes.outage import Fault
+from pytest_k8sha.faults.probes.pod_target import inside
+from pytest_k8sha.faults.probes.target import Target
+from pytest_k8sha.rules import permissions
+from pytest_k8sha.rules.catalogue import Cause, check
+from pytest_k8sha.rules.workloads import inventory
+from pytest_k8sha.rules.workloads.fixes import replicas, spreading
+from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable
+from pytest_k8sha.rules.workloads.model import ZONE, is_serving
+from pytest_k8sha.suites.availability import control_sets
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.fix import Fix
+    from pytest_k8sha.faults.probes.traffic_thresholds import Thresholds, TrialThreshold
+    from pytest_k8sha.rules.judge import Judge
+
+
+NAMESPACE = "kube-system"
+LABEL = "k8s-app=kube-dns"
+"""The label that kubeadm, the CoreDNS chart and the cloud providers put on the DNS Service and its pods."""
+
+NAME = "kubernetes.default.svc.cluster.local"
+RATE = 50.0
+TIMEOUT = 1.0
+OBSERVE_FOR = "10s"
+"""How long queries continue after the loss is confirmed: enough to measure an error rate of 1 %."""
+RECOVERY_TIMEOUT = 30.0
+"""Seconds for the other nodes to stop routing queries to a lost node once the cluster has noticed it. The probe ends as
+soon as all queries succeed; ending earlier would leave the recovery time unknown."""
+
+
+@dataclass(frozen=True)
+class NameServer:
+    """The Service of the cluster DNS, and its pods."""
+
+    service: Object
+    pods: list[Object]
+
+    @property
+    def ready(self) -> list[Object]:
+        return [p for p in self.pods if is_serving(p)]
+
+    @property
+    def subject(self) -> str:
+        return str(self.ref)
+
+    @property
+    def ref(self) -> ObjectRef:
+        return ObjectRef("Service", self.service["metadata"]["name"], NAMESPACE)
+
+
+def find(cluster: Cluster) -> NameServer:
+    """Finds the Service of the cluster DNS. Raises `NotEvaluated` if no Service has the usual label, or if GKE uses
+    Cloud DNS, as every new Autopilot cluster does
+    (https://cloud.google.com/kubernetes-engine/docs/concepts/service-discovery)."""
+    services = cluster.resource("v1", "Service").list(NAMESPACE, labels=LABEL)
+    if not services:
+        raise NotEvaluated(
+            f"there is no name server: no Service in {NAMESPACE} with the label {LABEL}"
+        )
+
+    pods = cluster.resource("v1", "Pod").list(NAMESPACE, labels=LABEL)
+    if not pods and (service := managed_control_plane.find(cluster)) and service.name == "GKE":
+        raise NotEvaluated("the cluster DNS has no pod: on GKE, Cloud DNS answers instead")
+    return NameServer(services[0], pods)
+
+
+@check(
+    "AVL-DNS-001",
+    "The cluster DNS runs on two or more nodes",
+    severity="high",
+    impact="observe",
+    why="Applications find each other through DNS, and kubeadm places both CoreDNS pods on the first node.",
+    remedy=(
+        "Run two replicas with a topologySpreadConstraint on kubernetes.io/hostname, and restart the Deployment once."
+    ),
+    controls=control_sets.REDUNDANCY,
+    requires=["nodes>=2"],
+    causes=[Cause("dns-not-redundant"), Cause("single-dns-pod", code="too-few-ready-pods:1")],
+    reads=permissions.WORKLOADS,
+    on_copy="configuration",
+    needs_cluster="pods and nodes",
+)
+def judge_places(cluster: Cluster, judge: Judge) -> None:
+    """The check requires two ready DNS server pods on different nodes, and in different zones if the
+    cluster has more than one. On a new kind cluster both pods run on the first node, so the check
+    fails.
+    """
+    server = find(cluster)
+    nodes = cluster.snapshot.current("v1", "Node")
+    ready = len(server.ready)
+    pod_nodes = sorted({pod["spec"]["nodeName"] for pod in server.ready})
+    placement = f"{ready} ready pods on {', '.join(pod_nodes) or 'no node'}"
+
+    fix = _spread_fix(cluster, server, "node") if ready == 1 else None
+    judge.that(
+        ready >= 2,
+        server.ref,
+        seen=placement,
+        rule="the cluster DNS has at least two ready pods",
+        remedy="run at least two ready replicas of the DNS server, on different nodes",
+        cause=f"{ready} ready pods",
+        code=f"too-few-ready-pods:{ready}",
+        fix=fix,
+    )
+    if ready < 2:
+        return
+
+    fix = _spread_fix(cluster, server, "node") if len(pod_nodes) == 1 else None
+    judge.that(
+        len(pod_nodes) >= 2,
+        f"{server.subject} over nodes",
+        seen=placement,
+        rule="its pods are on two nodes or more",
+        remedy="give the CoreDNS Deployment a topologySpreadConstraint on kubernetes.io/hostname, and restart it: "
+        "its anti-affinity is only preferred, so both pods land on the first node of a new cluster",
+        cause=f"its ready pods are on {'one' if pod_nodes else 'no'} node",
+        name=server.subject,
+        code=f"too-few-nodes:{len(pod_nodes)}",
+        fix=fix,
+        about=server,
+    )
+
+    _judge_zones(cluster, judge, server, nodes, pod_nodes)
+
+
+def _judge_zones(
+    cluster: Cluster,
+    judge: Judge,
+    server: NameServer,
+    nodes: Iterable[Object],
+    pod_nodes: Collection[str],
+) -> None:
+    """Checks that the nodes with DNS pods are in two zones, if the cluster has that many."""
+    subject = f"{server.subject} over zones"
+
+    zone_by_node = {}
+    for node in nodes:
+        zone = (node["metadata"].get("labels") or {}).get(ZONE)
+        if zone:
+            zone_by_node[node["metadata"]["name"]] = zone
+    if len(set(zone_by_node.values())) < 2:
+        judge.skipped(subject, "the nodes are in fewer than two zones", about=server)
+        return
+
+    pod_zones = {zone_by_node[name] for name in pod_nodes if name in zone_by_node}
+    fix = _spread_fix(cluster, server, "zone") if len(pod_zones) == 1 else None
+    judge.that(
+        len(pod_zones) >= 2,
+        subject,
+        seen=f"zones {', '.join(sorted(pod_zones)) or 'none'}",
+        cause=f"its ready pods are in {'one' if pod_zones else 'no'} zone",
+        name=server.subject,
+        code=f"too-few-zones:{len(pod_zones)}",
+        fix=fix,
+        about=server,
+    )
+
+
+def _spread_fix(cluster: Cluster, server: NameServer, domain: str) -> Fix | None:
+    """Returns the fix that adds a replica, or spreads the replicas over nodes or zones.
+
+    There is none where a cloud provider's add-on manager or a DNS autoscaler would revert the
+    change.
+    """
+    try:
+        system = inventory.read(cluster, [NAMESPACE])
+        workloads = [
+            workload
+            for workload in system.workloads
+            if server.service in system.services_of(workload)
+        ]
+        has_autoscaler = any(
+            "dns" in workload.name and "autoscaler" in workload.name
+            for workload in system.workloads
+        )
+        if (
+            len(workloads) != 1
+            or not is_editable(workloads[0])
+            or managed_control_plane.find(cluster)
+        ):
+            return None
+        if workloads[0].replicas > 1:
+            return spreading.over(Planner(system), workloads[0], domain)
+        if has_autoscaler:
+            return None
+        return replicas.scale_up(Planner(system), workloads[0])
+    except ApiError:
+        return None
+
+
+@contextmanager
+def dns_probe(
+    cluster: Cluster, server: NameServer, threshold: TrialThreshold, avoid: Collection[str] = ()
+) -> Iterator[Probe]:
+    """Probes the cluster DNS through a node port on a node that is not in ``avoid``, or from a pod on such a node
+    if this machine has no route to it.
+
+    Raises `Inconclusive` if neither is possible.
+    """
+    ports = [p for p in server.service["spec"]["ports"] if p.get("protocol") == "UDP"]
+    if not ports:
+        raise NotEvaluated(f"{server.subject} has no UDP port")
+
+    with node_port(cluster, server.service, ports[0]) as port:
+        nodes = cluster.resource("v1", "Node").list()
+        address = node_address(cluster, nodes, avoid, port)
+        if address is None:
+            raise Inconclusive(f"{server.subject} cannot be reached from this machine")
+
+        if unreachable_node(nodes, address):
+            # A port-forward carries no UDP.
+            url = _query_url(server.service["spec"]["clusterIP"], ports[0]["port"])
+            target = inside(cluster, url, node=_client_node(cluster, avoid))
+        else:
+            target = Target(_query_url(*address))
+
+        with availability(
+            target,
+            rate=RATE,
+            timeout=TIMEOUT,
+            objective=threshold.objective_text,
+            journal=cluster.guard.journal,
+        ) as probe:
+            probe.await_baseline()
+            yield probe
+
+
+def _query_url(address: str, port: int) -> str:
+    host = f"[{address}]" if ":" in address else address  # a URL puts IPv6 in brackets
+    return f"dns://{host}:{port}/{NAME}"
+
+
+def _client_node(cluster: Cluster, avoid: Collection[str]) -> str:
+    """Returns a node for the pod that sends the queries. Raises `Inconclusive` if all are in ``avoid``."""
+    # AVL-DNS-001 starts no pod.
+    from pytest_k8sha.rules.tenancy.network.probing.probe_pods import usable_nodes
+
+    for usable in usable_nodes(cluster):
+        if usable.node not in avoid:
+            return usable.node
+
+    problem = "this machine cannot reach the nodes, and no unaffected node can run a pod that sends the queries"
+    raise Inconclusive(problem, remedy="add a worker node")
+
+
+@check(
+    "AVL-DNS-002",
+    "DNS queries are answered while a pod of the cluster DNS is lost",
+    severity="high",
+    impact="disrupt",
+    why="Every application needs DNS, and every drain of its node stops a pod of the cluster DNS.",
+    remedy="Run two or more replicas on two nodes; a node-local DNS cache covers the remaining errors.",
+    controls=control_sets.RECOVERY,
+    requires=["nodes:real"],
+    causes=[Cause("dns-not-redundant")],
+)
+def check_pod_loss(cluster: Cluster, demands: Thresholds, judge: Judge) -> None:
+    """The check kills one DNS server pod without a grace period, while sending 50 queries a second
+    from outside the cluster. The queries go through a temporary node port, which reaches the same
+    pods through the same proxy rules. Each query is sent once, whereas the resolver in a pod tries
+    twice. If this machine cannot reach the nodes, a temporary pod sends the queries.
+    """
+    lose_pod(cluster, judge, demands["names"])
+
+
+def lose_pod(cluster: Cluster, judge: Judge, threshold: TrialThreshold) -> None:
+    """Kills one pod of the cluster DNS without a grace period while queries are being sent."""
+    # AVL-DNS-001 needs no fault engine.
+    from pytest_k8sha.faults.chaos.faults import CHECK_RISKS, pod_fault
+
+    server = find(cluster)
+    if not judge.control(bool(server.ready), "the cluster DNS has a ready pod"):
+        return
+
+    name = min(p["metadata"]["name"] for p in server.ready)
+    risks = ["system", *CHECK_RISKS]
+    hold = durations.seconds(OBSERVE_FOR)
+    experiment = pod_fault(
+        cluster,
+        "name-server",
+        "kill",
+        [NAMESPACE],
+        [name],
+        accept=risks,
+        recover_within=threshold.within,
+        hold=hold,
+    )
+    with (
+        dns_probe(cluster, server, threshold) as probe,
+        Measurement([probe]).during("a pod of the name server", experiment.judged(judge)) as live,
+    ):
+        live.hold(experiment.order.spec.hold)
+        probe.halt()  # waiting for the new pod would only dilute the error rate
+
+    probe.judge(judge, server.ref)
+
+
+@check(
+    "AVL-DNS-003",
+    "DNS queries are answered while a node with a pod of the cluster DNS is lost",
+    severity="high",
+    impact="disrupt",
+    why="With all DNS pods on one node, the loss of that node stops every service that looks up a name.",
+    remedy="Spread the pods over nodes with a topologySpreadConstraint; a node-local DNS cache covers the remaining "
+    "errors.",
+    controls=control_sets.RECOVERY,
+    requires=["nodes:real", "nodes>=2", "faults:heartbeat"],
+    causes=[Cause("dns-not-redundant")],
+)
+def check_node_loss(cluster: Cluster, demands: Thresholds, judge: Judge) -> None:
+    """The check powers off the worker node with the most DNS server pods. Until the cluster detects
+    this, the lost pod still gets its share of the queries: half, if there are two pods. The other
+    queries must keep succeeding, and the finding gives the failure rate. If the pods run only on
+    control-plane nodes, which the experiment does not stop, the result is inconclusive.
+    """
+    lose_node(cluster, judge, demands["names-node"])
+
+
+def lose_node(cluster: Cluster, judge: Judge, threshold: TrialThreshold) -> None:
+    """Stops the node with the most DNS pods while queries are being sent, and waits for the cluster to recover.
+
+    Raises `Inconclusive` if all pods are on control-plane nodes, which the check never stops.
+    """
+    from pytest_k8sha.faults.chaos.faults import node_fault
+
+    server = find(cluster)
+    if not judge.control(bool(server.ready), "the cluster DNS has a ready pod"):
+        return
+
+    control_planes = failure_domains.control_planes(cluster.resource("v1", "Node").list())
+    pod_nodes = Counter(p["spec"]["nodeName"] for p in server.ready)
+    if not pod_nodes.keys() - control_planes:
+        names = ", ".join(sorted(pod_nodes))
+        problem = f"{server.subject} runs only on control-plane nodes ({names}), which this check never stops"
+        raise Inconclusive(problem, remedy="spread its pods over all nodes")
+
+    node = max(sorted(pod_nodes.keys() - control_planes), key=lambda name: pod_nodes[name])
+    experiment = node_fault(
+        cluster, "name-server-node", "stop", [node], prove_within=threshold.within
+    )
+    lost = f"{node} with {pod_nodes[node]} of {pod_nodes.total()} pods"
+    with dns_probe(cluster, server, threshold, avoid=[node]) as probe, experiment.judged(judge):
+        measurement = Measurement([probe])
+        measurement.mark(Fault(f"{lost} is lost", *experiment.report.injected))
+        measurement.await_recovery(RECOVERY_TIMEOUT)
+        probe.halt()  # errors while the node returns are not part of the loss
+
+    probe.judge(judge, f"{server.subject} without {lost}", name=server.subject, about=server)

@@ -1,0 +1,111 @@
+"""Checks the references of a cluster's Ingresses, routes and workloads to Services. Read-only."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.dependencies.declared import declared_map
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.rules import permissions
+from pytest_k8sha.rules.catalogue import Cause, check
+from pytest_k8sha.rules.lint.manifest_rules import route_rules
+from pytest_k8sha.rules.workloads import conflicts, inventory
+from pytest_k8sha.rules.workloads.controls import REDUNDANCY
+from pytest_k8sha.rules.workloads.networking import route_apis, unresolved_addresses
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+
+
+@check(
+    "AVL-SEL-002",
+    "Every Ingress, Gateway API route and configured address points to a Service that exists",
+    severity="high",
+    impact="observe",
+    why="The API server accepts an Ingress or route whose Service, Gateway or ReferenceGrant is missing, and every "
+    "request fails. Neither does it check the addresses in a workload's settings.",
+    remedy="Correct the name or the port of the backend, or create the Service.",
+    controls=REDUNDANCY,
+    on_manifests=route_rules.backends,
+    causes=[
+        Cause(
+            "missing-backend", "broken", "{object} {routes|route} to a backend that cannot be used"
+        ),
+        Cause(
+            "unresolved-address",
+            "broken",
+            "{object} {has|have} a workload that is configured to call a Service that does not exist",
+            object="namespace",
+            code=unresolved_addresses.CODE,
+            remedy="Correct the address that each finding names, or create the Service.",
+        ),
+        Cause(
+            "unknown-service-port",
+            "broken",
+            "{object} {is|are} configured to call a port that the Service does not have",
+            code=unresolved_addresses.PORT_CODE,
+            remedy="Correct the port in the address that each finding names.",
+        ),
+    ],
+    reads=[
+        *permissions.WORKLOADS,
+        *permissions.ROUTES,
+        *permissions.of_group("cronjobs jobs", "batch"),
+    ],
+    on_copy="configuration",
+)
+def check_backends(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
+    """The Service and the port of each backend of an Ingress must exist.
+
+    For HTTPRoutes, GRPCRoutes, TLSRoutes, TCPRoutes and UDPRoutes of `gateway.networking.k8s.io`,
+    the check requires the following:
+
+    - The parent Gateway or ListenerSet exists, and has a listener that allows the route's
+      namespace, kind and host names.
+    - Each backend Service and its port exist. Backends of other kinds are listed as skipped.
+    - A backend or certificate in another namespace has a ReferenceGrant.
+    - The Gateway's class exists, and no condition of the route, Gateway or listener reports a
+      problem.
+
+    An address in the variables, arguments or ConfigMaps of a workload fails if it means a Service
+    that does not exist. It is a problem if it has the form `NAME.NAMESPACE.svc`, or
+    `NAME.NAMESPACE` with a namespace that exists. A single name, as in `SEARCH_HOST=search`, is a
+    suggestion, and so is any address next to a variable such as `SEARCH_ENABLED=false`. Secrets are
+    not read. An address also fails if its Service lacks the port. That is a suggestion if the address
+    is in a file, or if the port is only the default of its scheme.
+
+    On manifests, a missing Service, Gateway or ReferenceGrant is reported only if the manifests
+    appear to contain the objects of that namespace. Otherwise the result is unknown.
+    """
+    judge.add(results(cluster, namespaces))
+
+
+def results(cluster: Cluster, namespaces: Collection[str]) -> Iterator[Finding]:
+    """Yields the findings for the references of all routes and Ingresses.
+
+    Raises `NotEvaluated` if there is no Ingress, route, Gateway or unresolved address.
+    """
+    workloads = inventory.read(cluster, namespaces)
+    of_routes = list(route_apis.references(cluster, namespaces))
+    yield from of_routes
+
+    stopped = set()
+    for workload in workloads.workloads:
+        if workload.spec.get("replicas") == 0:
+            stopped.add(str(ObjectRef.of(workload.obj)))
+
+    dependencies = declared_map(cluster.snapshot, namespaces)
+    of_addresses = list(unresolved_addresses.findings(dependencies.unresolved, namespaces, stopped))
+    yield from of_addresses
+
+    if workloads.ingresses:
+        yield from conflicts.ingress_backends(workloads)
+    elif not of_routes and not of_addresses:
+        raise NotEvaluated("there is no Ingress and no Gateway API route")
+
+    if dependencies.gaps:
+        yield Finding.skipped("addresses in the settings of workloads", dependencies.gap_text)

@@ -1,0 +1,4 @@
+"""Checks databases, storage systems and volumes.
+
+Start with `database_replication` or `storage`.
+"""

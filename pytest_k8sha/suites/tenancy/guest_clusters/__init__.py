@@ -1,0 +1,4 @@
+"""Checks tenants that have a control plane of their own.
+
+Start with `guest_api`.
+"""

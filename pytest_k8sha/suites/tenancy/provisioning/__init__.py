@@ -1,0 +1,4 @@
+"""Checks how tenants are created, kept complete and deleted.
+
+Start with `lifecycle`.
+"""

@@ -1,0 +1,195 @@
+"""Checks the subjects bound in a tenant's namespaces, which may include users that no access review covers."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.rules.catalogue import Cause, check
+from pytest_k8sha.rules.tenancy.permissions.access import Rule, served_pairs
+from pytest_k8sha.rules.tenancy.permissions.rbac_public import PUBLIC_SUBJECTS, subjects_of
+from pytest_k8sha.suites.tenancy import controls
+from pytest_k8sha.suites.tenancy.fixes.bindings import BindingFixes
+from pytest_k8sha.suites.tenancy.rbac import public_bindings
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
+
+RBAC = "rbac.authorization.k8s.io/v1"
+ACCOUNT = "system:serviceaccount:"
+ACCOUNTS = "system:serviceaccounts:"
+SHOWN = 8
+
+Bound = dict[str, list[ObjectRef]]
+"""The bindings of each subject, by the name that the authorizer uses for it."""
+
+
+@check(
+    "TEN-ACC-010",
+    "Only members of a tenant and the platform are bound in its namespaces",
+    severity="high",
+    impact="observe",
+    why="A binding may name a user whom no access review covers: a contractor, a former colleague, the neighbour's "
+    "developer under another name.",
+    remedy="Remove the user from the binding, or name the user in the tenant's description.",
+    controls=controls.ACCESS_CONTROL,
+    causes=[Cause("excess-permissions")],
+    on_copy="authorization",
+)
+def judge_members(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+    """Each subject of a tenant's RoleBindings must belong to the tenant or to the platform.
+
+    Members of another tenant fail, and so do the public subjects that TEN-ACC-011 lists. The
+    platform owns its service accounts, other `system:` names, and any subject that is bound in
+    every tenant. Any other user or group is inconclusive until you add it to the tenant, as a
+    persona or in `members` under `expects`.
+
+    A ClusterRoleBinding that gives a public subject access to namespaced resources fails too.
+    """
+    bound = {tenant.name: _subjects(cluster, tenant) for tenant in tenants}
+    bound_everywhere: set[str] = set()
+    if len(tenants) > 1:
+        bound_everywhere = set.intersection(*map(set, bound.values()))
+
+    members = {tenant.name: _identities(tenant) for tenant in tenants}
+    fixes = BindingFixes(cluster, tenants)
+
+    for tenant in tenants:
+        unknown: Bound = {}
+        for subject, bindings in bound[tenant.name].items():
+            identity = subject.partition(" ")[2]
+            owner = _owner(identity, tenants, members, first=tenant)
+            is_platform = subject in bound_everywhere or identity.startswith("system:")
+
+            if subject in PUBLIC_SUBJECTS or owner not in {None, tenant.name}:
+                owners = [other for other in tenants if other.name == owner]
+                _report_outsider(judge, tenant, subject, bindings, owners, fixes)
+            elif owner is None and not is_platform:
+                unknown[subject] = bindings
+
+        if unknown:
+            _report_unknown(judge, tenant, unknown)
+        else:
+            count = len(bound[tenant.name])
+            judge.passed(tenant, f"{count} bound subjects belong to it or to the platform")
+
+    _judge_cluster_bindings(judge, cluster, fixes)
+
+
+def _report_outsider(
+    judge: Judge,
+    tenant: Tenant,
+    subject: str,
+    bindings: list[ObjectRef],
+    owners: Sequence[Tenant],
+    fixes: BindingFixes,
+) -> None:
+    """Reports a subject that is public, or that belongs to another tenant (``owners``)."""
+    if subject in PUBLIC_SUBJECTS:
+        description = "that is everybody"
+        cause = "public-subject"
+    else:
+        description = f"who belongs to tenant {owners[0].name}"
+        cause = "foreign-subject"
+
+    identity = subject.partition(" ")[2]
+    personas = [p for owner in owners for p in owner.personas.values() if p.user == identity]
+    names = ", ".join(map(str, bindings))
+    ordered = sorted(bindings, key=str)
+    removals = [fixes.for_subject(ref.namespace, ref.name, subject) for ref in bindings]
+    judge.failed(
+        f"{tenant}: {subject}",
+        seen=f"{description}, has the permissions of {names}",
+        remedy=f"remove {subject} from {names}",
+        code=f"{cause}:{','.join(map(str, ordered))}",
+        about=tenant,
+        related=[*ordered, *owners, *personas],
+        namespace=bindings[0].namespace,
+        fix=_combine_fixes(removals),
+    )
+
+
+def _report_unknown(judge: Judge, tenant: Tenant, unknown: Bound) -> None:
+    """Reports the subjects that belong to no tenant and not to the platform, as far as is known."""
+    listed = []
+    for subject, bindings in unknown.items():
+        listed.append(f"{subject} by {', '.join(map(str, bindings))}")
+
+    rest = f"; and {len(listed) - SHOWN} more" if len(listed) > SHOWN else ""
+    judge.inconclusive(
+        tenant,
+        f"it is not known whether these belong to it: {'; '.join(listed[:SHOWN])}{rest}. Delete the bindings, "
+        "or add them to the tenant in a mapping file (`k8sha tenants find`), as `expects: {members: [NAME]}`",
+    )
+
+
+def _combine_fixes(fixes: Sequence[Fix | None]) -> Fix | None:
+    """One fix for the bindings of a subject, if each has one."""
+    parts = [fix for fix in fixes if fix]
+    changes = tuple(change for fix in parts for change in fix.changes)
+    if not all(fixes):
+        return None
+    return Fix(" ".join(fix.summary for fix in parts), changes)
+
+
+def _judge_cluster_bindings(judge: Judge, cluster: Cluster, fixes: BindingFixes) -> None:
+    """Reports public subjects of ClusterRoleBindings, which apply in every tenant's namespaces."""
+    bound = [
+        (b, s)
+        for b, s in public_bindings.bound_subjects(cluster, "ClusterRoleBinding")
+        if s in PUBLIC_SUBJECTS
+    ]
+    if not bound:
+        return
+
+    roles = public_bindings.roles_of(cluster)
+    namespaced = served_pairs(cluster.kinds, namespaced=True)
+    for binding, subject in bound:
+        grants = [
+            g
+            for g in roles.grants(binding, subject)
+            if any(map(Rule.of(g.rule).matches, namespaced))
+        ]
+        if grants:
+            public_bindings.report_grant(judge, grants[0], fixes, grants[1:])
+
+
+def _subjects(cluster: Cluster, tenant: Tenant) -> Bound:
+    """Returns the subjects of the RoleBindings in the tenant's namespaces, such as ``Group developers``."""
+    return grouped(
+        (subject, ObjectRef("RoleBinding", name_of(binding), namespace, RBAC))
+        for namespace in tenant.namespaces
+        for binding in cluster.snapshot.current(RBAC, "RoleBinding", namespace)
+        for subject in subjects_of(binding)
+    )
+
+
+def _identities(tenant: Tenant) -> set[str]:
+    """Returns the users and groups of a tenant, without the groups that the API server adds to every user."""
+    personas = [persona for persona in tenant.personas.values() if not persona.account]
+    groups = {
+        group for persona in personas for group in persona.groups if not group.startswith("system:")
+    }
+    return {*tenant.expects.members, *groups, *(persona.user for persona in personas)}
+
+
+def _owner(
+    identity: str, tenants: Sequence[Tenant], members: dict[str, set[str]], *, first: Tenant
+) -> str | None:
+    """Returns the tenant of a user, group or service account: ``first`` if several have it, None if none does."""
+    for tenant in (first, *tenants):
+        account_prefixes = tuple(f"{ACCOUNT}{name}:" for name in tenant.namespaces)
+        account_groups = {f"{ACCOUNTS}{name}" for name in tenant.namespaces}
+        if (
+            identity in members[tenant.name]
+            or identity.startswith(account_prefixes)
+            or identity in account_groups
+        ):
+            return tenant.name
+    return None
