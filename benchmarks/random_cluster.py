@@ -17,12 +17,13 @@ from pytest_k8sha.clusters.providers.local.commands import APISERVER, CONTROLLER
 from pytest_k8sha.clusters.providers.twin.store import Store
 from pytest_k8sha.core.wait import eventually
 from tests.integration.whatif.helpers import source_objects as build
-from tests.integration.whatif.helpers.source_objects import ZONE, Object, manifest
+from tests.integration.whatif.helpers.source_objects import ZONE, manifest
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 ZONES = ("eu-1a", "eu-1b", "eu-1c")
 PODS_PER_NODE, WORKLOADS_PER_NAMESPACE = 10, 10

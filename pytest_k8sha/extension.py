@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.changes import DeploymentTool as DeploymentTool
     from pytest_k8sha.clusters.kube.changes import PackageFormat as PackageFormat
     from pytest_k8sha.clusters.kube.discovery import Kind as Kind
-    from pytest_k8sha.clusters.kube.resources import Object as Object
     from pytest_k8sha.clusters.providers.base import Provider as Provider
     from pytest_k8sha.clusters.spec import TenantOrder as TenantOrder
     from pytest_k8sha.clusters.usage.support import UsageSupport
@@ -48,6 +47,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.errors import WaitTimeout as WaitTimeout
     from pytest_k8sha.core.finding import Finding as Finding
     from pytest_k8sha.core.fix import Fix as Fix
+    from pytest_k8sha.core.kubernetes.objects import Object as Object
     from pytest_k8sha.core.kubernetes.objects import annotations_of as annotations_of
     from pytest_k8sha.core.kubernetes.objects import condition as condition
     from pytest_k8sha.core.kubernetes.objects import is_being_deleted as is_being_deleted
@@ -184,7 +184,7 @@ _EXPORTS = {
     "name_of": "core.kubernetes.objects:name_of",
     "owner_of": "core.kubernetes.objects:owner_of",
     "value_at": "core.kubernetes.objects:value_at",
-    "Object": "clusters.kube.resources:Object",
+    "Object": "core.kubernetes.objects:Object",
     "selects": "core.kubernetes.selectors:selects",
     "Provider": "clusters.providers.base:Provider",
     "TenantOrder": "clusters.spec:TenantOrder",

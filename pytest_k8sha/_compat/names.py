@@ -11,11 +11,11 @@ NAMES = {
     },
     "disaster_recovery.backup.files": {"FOUND": "LOST_AND_FOUND"},
     "disaster_recovery.backup.helper_pod": {"Beside": "HelperPod", "made": "temporary_object"},
-    "disaster_recovery.backup.manifests.restore": {"Object": "clusters.kube.resources:Object"},
-    "disaster_recovery.backup.manifests.completeness": {"Object": "clusters.kube.resources:Object"},
+    "disaster_recovery.backup.manifests.restore": {"Object": "core.kubernetes.objects:Object"},
+    "disaster_recovery.backup.manifests.completeness": {"Object": "core.kubernetes.objects:Object"},
     "disaster_recovery.backup.manifests.archive": {"MOST": "_compat.constants:MOST"},
     "disaster_recovery.backup.manifests.backup": {
-        "Object": "clusters.kube.resources:Object",
+        "Object": "core.kubernetes.objects:Object",
         "somebodys": "without_computed_endpoints",
     },
     "disaster_recovery.backup.plan": {
@@ -31,7 +31,7 @@ NAMES = {
         "OVER": "DEFAULT_WINDOW",
     },
     "faults.chaos.effects.before_after": {
-        "Object": "clusters.kube.resources:Object",
+        "Object": "core.kubernetes.objects:Object",
         "ASKED": "BASELINE_ATTEMPTS",
         "NORMAL": "BASELINE_TIMEOUT",
         "PATIENCE": "RESPONSE_TIMEOUT",
@@ -41,7 +41,7 @@ NAMES = {
     },
     "faults.chaos.effects.clock_skew": {"LEAST": "MIN_OFFSET", "told": "server_date"},
     "faults.chaos.effects.meters": {
-        "Object": "clusters.kube.resources:Object",
+        "Object": "core.kubernetes.objects:Object",
         "Each": "TargetsMeter",
         "InTurn": "SequentialMeter",
         "STATISTICS": "STATS_TIMEOUT",
@@ -51,7 +51,7 @@ NAMES = {
         "unknown": "effect_unknown",
     },
     "faults.chaos.engines.nodes": {
-        "Object": "clusters.kube.resources:Object",
+        "Object": "core.kubernetes.objects:Object",
         "PASSING": "CONDITION_TAINT_PREFIX",
         "taken": "node_fault_spec",
     },
@@ -108,7 +108,7 @@ NAMES = {
     "cli.checks.run_outcome": {"LOOKED_AT": "MAX_EARLIER_RECORDS", "Outcome": "RunOutcome"},
     "cli.audits.verify": {"PROBLEMS": "MAX_PROBLEMS"},
     "disaster_recovery.multicluster.cluster_status": {
-        "Object": "clusters.kube.resources:Object",
+        "Object": "core.kubernetes.objects:Object",
         "ASKED": "LATENCY_SAMPLES",
         "Sight": "ClusterStatus",
     },
@@ -117,13 +117,14 @@ NAMES = {
         "TRACKING": "_compat.system_constants:TRACKING",
     },
     "disaster_recovery.multicluster.engines": {
+        "Object": "core.kubernetes.objects:Object",
         "Each": "EachMember",
         "Own": "ClusterOverride",
         "special": "customize_for_cluster",
     },
     "disaster_recovery.multicluster.overview": {"survey": "collect_status"},
     "disaster_recovery.multicluster.propagation": {
-        "Object": "clusters.kube.resources:Object",
+        "Object": "core.kubernetes.objects:Object",
         "Course": "PropagationResult",
         "check_removal": "suites.failover.propagation:check_removal",
         "judge_arrival": "suites.failover.propagation:judge_arrival",
@@ -199,6 +200,7 @@ NAMES = {
         "LONGEST_MESSAGE": "clusters.kube.transport.responses:LONGEST_MESSAGE"
     },
     "clusters.kube.etcd_space": {"empty": "compact_and_defragment", "raised": "nospace_alarms"},
+    "clusters.kube.resources": {"Object": "core.kubernetes.objects:Object"},
     "clusters.kube.streaming.exec_session": {"Ended": "CommandEnded", "Talk": "ExecSession"},
     "clusters.kube.kubeconfig": {
         "POOL": "clusters.kube.transport.connection:POOL",
@@ -302,6 +304,7 @@ NAMES = {
     },
     "rules.lint.engine.structure": {"said": "describe_value"},
     "rules.lint.engine.text_edits": {"to_schedule": "systems.chaos_mesh.lint.legacy:to_schedule"},
+    "reports.nightly.installation": {"Object": "core.kubernetes.objects:Object"},
     "reports.nightly.store": {"BucketStore": "systems.s3.record_stores:BucketStore"},
     "plugin.parallel.cluster_locks": {"Turns": "ClusterLocks"},
     "plugin.output.logs": {"ALL": "MAX_CLUSTER_BYTES", "EACH": "MAX_LOG_BYTES"},
@@ -414,7 +417,7 @@ NAMES = {
         "judge": "judge_validity",
     },
     "suites.availability.networking.cluster_dns": {
-        "Object": "clusters.kube.resources:Object",
+        "Object": "core.kubernetes.objects:Object",
         "SETTLE": "RECOVERY_TIMEOUT",
         "SPACE": "NAMESPACE",
         "WATCHED": "OBSERVE_FOR",
@@ -493,7 +496,7 @@ NAMES = {
     },
     "suites.availability.networking.node_network_agents": {
         "outlive": "check_agent_replacement",
-        "Object": "clusters.kube.resources:Object",
+        "Object": "core.kubernetes.objects:Object",
         "BARRED": "DENIED_TIMEOUT",
         "CLOSED": "ENFORCED_AFTER",
         "Door": "ReachablePod",
@@ -551,7 +554,7 @@ NAMES = {
         "keep": "delete_session_pods",
     },
     "suites.availability.stateful.storage": {
-        "Object": "clusters.kube.resources:Object",
+        "Object": "core.kubernetes.objects:Object",
         "CEPH": "systems.rook.checks:CEPH",
         "LONGHORN": "systems.longhorn.checks:LONGHORN",
         "MINIO": "systems.minio.checks:MINIO",
@@ -559,7 +562,7 @@ NAMES = {
         "STALE": "systems.rook.checks:MAX_HEALTH_AGE",
     },
     "suites.availability.stateful.volume_provisioning": {
-        "Object": "clusters.kube.resources:Object",
+        "Object": "core.kubernetes.objects:Object",
         "DEFAULT": "DEFAULT_CLASS_ANNOTATION",
     },
     "suites.failover.endpoints": {"Visit": "EndpointReplies", "visit": "query_endpoints"},
@@ -580,7 +583,7 @@ NAMES = {
         "unhealthy_target_refused": "suites.failover.switchover:unhealthy_target_refused",
     },
     "suites.restore.backup_cronjobs": {
-        "Object": "clusters.kube.resources:Object",
+        "Object": "core.kubernetes.objects:Object",
         "OFTEN": "MIN_SCHEDULE_INTERVAL",
         "wanted": "plans_to_check",
     },
@@ -588,12 +591,12 @@ NAMES = {
         "BESIDE": "MAX_PARALLEL",
         "NOTHING": "EMPTY_GZIP_BYTES",
         "weigh": "check_newest_dump",
-        "Object": "clusters.kube.resources:Object",
+        "Object": "core.kubernetes.objects:Object",
         "LEFT": "JOB_TTL",
     },
     "suites.restore.manifests": {"Subject": "BackupInspection"},
     "suites.restore.volumes": {
-        "Object": "clusters.kube.resources:Object",
+        "Object": "core.kubernetes.objects:Object",
         "API": "systems.csi_snapshots.snapshots:API",
         "DEFAULT_CLASS": "systems.csi_snapshots.snapshots:DEFAULT_CLASS",
         "READY_TIMEOUT": "systems.csi_snapshots.snapshots:READY_TIMEOUT",
@@ -754,9 +757,9 @@ NAMES = {
     },
     "suites.undo_handlers": {"MESH": "clusters.cleanup.undo_names:MESH"},
     "systems.gateway_api.references": {"ACROSS_NAMESPACES": "_compat.constants:ACROSS_NAMESPACES"},
-    "systems.gateway_api.route_host_checks": {"Object": "clusters.kube.resources:Object"},
+    "systems.gateway_api.route_host_checks": {"Object": "core.kubernetes.objects:Object"},
     "systems.alertmanager.checks": {"judge_told": "judge_notifications"},
-    "systems.chaos_mesh.selection": {"Object": "clusters.kube.resources:Object"},
+    "systems.chaos_mesh.selection": {"Object": "core.kubernetes.objects:Object"},
     "systems.chaos_mesh.controller_lease": {
         "STALE": "STALE_AFTER",
         "idle": "inactive_reason",
@@ -764,11 +767,11 @@ NAMES = {
         "since": "leading_since",
     },
     "systems.chaos_mesh.duration": {
-        "Object": "clusters.kube.resources:Object",
+        "Object": "core.kubernetes.objects:Object",
         "held": "fault_duration",
     },
     "systems.chaos_mesh.effects": {
-        "Object": "clusters.kube.resources:Object",
+        "Object": "core.kubernetes.objects:Object",
         "CORES": "MIN_CORES_PER_WORKER",
         "LATE": "MIN_DELAY",
         "every": "meters_of",
@@ -776,7 +779,7 @@ NAMES = {
     },
     "systems.chaos_mesh.embedded_experiments": {"begun": "started_object"},
     "systems.chaos_mesh.engine": {
-        "Object": "clusters.kube.resources:Object",
+        "Object": "core.kubernetes.objects:Object",
         "way": "systems.chaos_mesh.forced_recovery:undo_entry",
     },
     "systems.chaos_mesh.forced_recovery": {
@@ -791,7 +794,7 @@ NAMES = {
     },
     "systems.chaos_mesh.install": {"STARTED": "CHILD_VERBS"},
     "systems.chaos_mesh.leftovers": {
-        "Object": "clusters.kube.resources:Object",
+        "Object": "core.kubernetes.objects:Object",
         "FOLLOWED": "DAEMON_TIMEOUT",
         "LONGEST": "MAX_ANNOTATION_NAME",
         "REPLACED": "REPLACEMENT_TIMEOUT",
@@ -817,7 +820,7 @@ NAMES = {
     },
     "systems.cloudnativepg.checks": {"UNSCHEDULED": "MAX_UNSCHEDULED_AGE"},
     "systems.csi_snapshots.trial_restore": {
-        "Object": "clusters.kube.resources:Object",
+        "Object": "core.kubernetes.objects:Object",
         "PATIENCE": "ERROR_GRACE_PERIOD",
     },
     "systems.etcd.gateway": {"PAGE": "clusters.kube.etcd:PAGE"},
@@ -838,11 +841,11 @@ NAMES = {
         "Need": "clusters.providers.base:Prerequisite",
     },
     "systems.longhorn.recurring_jobs": {
-        "Object": "clusters.kube.resources:Object",
+        "Object": "core.kubernetes.objects:Object",
         "SAVING": "BACKUP_TASKS",
     },
     "systems.mcs_api.checks": {
-        "Object": "clusters.kube.resources:Object",
+        "Object": "core.kubernetes.objects:Object",
         "Look": "FleetServices",
         "PATIENCE": "READ_TIMEOUT",
         "SOURCE": "systems.submariner.internal_imports:SOURCE",
@@ -873,11 +876,11 @@ NAMES = {
     },
     "systems.postgres.tables": {"SAMPLED": "FULL_SAMPLE_BYTES"},
     "systems.s3.checks": {"ROW": "MEDIAN_WINDOW", "Stock": "StoredBackups", "cared": "protected"},
-    "systems.velero.modifiers": {"Object": "clusters.kube.resources:Object"},
+    "systems.velero.modifiers": {"Object": "core.kubernetes.objects:Object"},
     "systems.velero.backup_checks": {"LOOKED": "MAX_STATUS_AGE", "SENT": "MAX_UPDATE_DELAY"},
     "systems.velero.expected": {
         "after": "expected_objects",
-        "Object": "clusters.kube.resources:Object",
+        "Object": "core.kubernetes.objects:Object",
         "held": "control_namespaces",
         "left": "unrestored_reason",
         "moved": "map_namespaces",
@@ -929,6 +932,7 @@ NAMES = {
         "words_of": "identifiers_of",
     },
     "rules.tenancy.discovery.namespace_owners": {
+        "Object": "core.kubernetes.objects:Object",
         "ADD_ONS": "_compat.system_constants:ADD_ONS",
         "ADD_ON_NAMESPACES": "rules.workloads.namespaces:ADD_ON_NAMESPACES",
         "COMMON_ADD_ON_NAMESPACES": "rules.workloads.namespaces:COMMON_ADD_ON_NAMESPACES",
@@ -1030,12 +1034,12 @@ NAMES = {
         "UNIFORM_POOL_LABELS": "rules.workloads.node_pools.generations:UNIFORM_POOL_LABELS"
     },
     "whatif.upgrade.plan": {"subject_of": "rules.workloads.objects:display_name"},
-    "faults.chaos.effects.connectivity": {"Object": "clusters.kube.resources:Object"},
+    "faults.chaos.effects.connectivity": {"Object": "core.kubernetes.objects:Object"},
     "rules.workloads.pod_placement.spread": {
         "COMPARED": "rules.workloads.pod_placement.spread_remedies:COMPARED",
         "wishes": "spread_constraints",
     },
-    "rules.workloads.admission.webhooks": {"Object": "clusters.kube.resources:Object"},
+    "rules.workloads.admission.webhooks": {"Object": "core.kubernetes.objects:Object"},
     "rules.workloads.unmanaged_pods": {"groups": "_compat.functions:unmanaged_groups"},
     "rules.workloads.conflicts": {"LONG_PAUSE": "systems.argo_rollouts.workload_kinds:LONG_PAUSE"},
     "rules.workloads.pod_specs.containers": {
@@ -1099,6 +1103,18 @@ NAMES = {
     "rules.workloads.cluster_nodes.node_lifecycle": {
         "JOINING_TAINTS": "_compat.system_constants:JOINING_TAINTS",
         "REMOVAL_TAINTS": "_compat.system_constants:REMOVAL_TAINTS",
+    },
+    "rules.workloads.objects": {
+        "Object": "core.kubernetes.objects:Object",
+        "value_at": "core.kubernetes.objects:value_at",
+        "owner_of": "core.kubernetes.objects:owner_of",
+        "labels_of": "core.kubernetes.objects:labels_of",
+        "is_terminated": "core.kubernetes.objects:is_terminated",
+        "is_serving": "core.kubernetes.objects:is_serving",
+        "is_ready": "core.kubernetes.objects:is_ready",
+        "group_of": "core.kubernetes.objects:group_of",
+        "controller": "core.kubernetes.objects:controller",
+        "annotations_of": "core.kubernetes.objects:annotations_of",
     },
     "rules.workloads.operators": {
         "AutoscalerProblem": "_compat.results:AutoscalerProblem",

@@ -15,7 +15,7 @@ from pytest_k8sha.systems.postgres.psql import Psql
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
 
 _ENVIRONMENT = f"""

@@ -47,8 +47,9 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.clusters.kube.etcd import Etcd
-    from pytest_k8sha.clusters.kube.resources import Object, Resource
+    from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.clusters.providers.base import ClusterState, Faults, Issuer, Provider, Storage
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.safety.journal import Journal
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks

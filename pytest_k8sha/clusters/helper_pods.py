@@ -25,7 +25,7 @@ from pytest_k8sha.core.wait import eventually
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
     StartError = Callable[[Object, str], K8shaError]
     """Builds the error for a pod that cannot start, from the pod and the reason."""

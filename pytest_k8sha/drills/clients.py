@@ -12,6 +12,7 @@ from pytest_k8sha.clusters.cleanup.undo_names import BOOK
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, K8shaError
 from pytest_k8sha.core.kubernetes import selectors
+from pytest_k8sha.core.kubernetes.objects import is_serving
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.drills import database_ledger
@@ -25,7 +26,6 @@ from pytest_k8sha.faults.probes.measurement import Measurement
 from pytest_k8sha.faults.probes.polling import Poller
 from pytest_k8sha.faults.probes.sample import Outcome, Sample
 from pytest_k8sha.faults.probes.target import Target
-from pytest_k8sha.rules.workloads.model import is_serving
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

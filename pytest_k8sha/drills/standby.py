@@ -13,7 +13,7 @@ from pytest_k8sha.drills.spec import Standby
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.failover.plan import Member
 
 CLASSES = ("cold", "warm", "hot")

@@ -14,15 +14,14 @@ from ipaddress import (
     summarize_address_range,
 )
 from itertools import combinations, product
-from typing import TYPE_CHECKING, Any, Literal, Protocol
+from typing import TYPE_CHECKING, Literal, Protocol
 
-from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.objects import Object, name_of, value_at
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
 
-Object = dict[str, Any]
 Purpose = Literal["pods", "services", "load-balancers", "global"]
 """``global`` addresses stand for those of pods and Services in a network that translates addresses."""
 

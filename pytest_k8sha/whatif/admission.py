@@ -22,7 +22,7 @@ from pytest_k8sha.whatif.outcomes import Cause
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.whatif.replicas import Replica, Source
 
 _SET_LATER = frozenset(

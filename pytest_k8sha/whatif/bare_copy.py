@@ -32,9 +32,9 @@ from pytest_k8sha.whatif.pod_watch import TIMEOUT
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.base import ClusterState, Faults
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.whatif.replicas import Source
 

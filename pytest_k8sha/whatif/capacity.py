@@ -21,7 +21,7 @@ from pytest_k8sha.whatif.outcomes import CAPACITY, Cause, ScenarioOutcome, Short
 from pytest_k8sha.whatif.replicas import Replica, accepts
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.whatif.rescheduling import Rescheduling
 
 Amounts = Counter[str]

@@ -11,7 +11,7 @@ from pytest_k8sha.core.kubernetes.objects import is_ready
 from pytest_k8sha.rules.workloads.cluster_nodes import node_roles
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _STATELESS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 

@@ -23,7 +23,7 @@ from pytest_k8sha.whatif.outcomes import Blocker, Cause, Scenario, ScenarioOutco
 from pytest_k8sha.whatif.pod_watch import TIMEOUT
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.whatif.placement import Pod
     from pytest_k8sha.whatif.replicas import Replica, Source
     from pytest_k8sha.whatif.rescheduling import Rescheduling

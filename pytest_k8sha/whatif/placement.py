@@ -14,8 +14,8 @@ from pytest_k8sha.whatif.pod_watch import TIMEOUT, PodWatch
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.twin.store import Store
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.whatif.replicas import Replica, Source
 
 _MARKER = "k8sha-marker"

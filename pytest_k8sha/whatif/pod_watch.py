@@ -10,7 +10,8 @@ from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.kubernetes.objects import condition, name_of, value_at
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object, Resource
+    from pytest_k8sha.clusters.kube.resources import Resource
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 TIMEOUT = 120.0
 """Seconds to wait for one decision of a control plane component."""

@@ -29,8 +29,8 @@ from pytest_k8sha.rules.workloads.workload import KINDS
 from pytest_k8sha.whatif.control_plane import ControlPlane
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _FARGATE = "fargate-scheduler"
 

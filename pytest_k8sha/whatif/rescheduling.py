@@ -16,7 +16,7 @@ from pytest_k8sha.whatif.admission import Admission, other_scheduler
 from pytest_k8sha.whatif.outcomes import CAPACITY, Cause, WorkloadEffect
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.whatif.placement import Placement
     from pytest_k8sha.whatif.replicas import Replica
 

@@ -14,8 +14,8 @@ from pytest_k8sha.rules.workloads.node_pools.generations import POOL_LABELS
 from pytest_k8sha.whatif.outcomes import Scenario
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _ALIASES = {
     "zone": (ZONE, "failure-domain.beta.kubernetes.io/zone"),

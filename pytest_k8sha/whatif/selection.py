@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 DEFAULT_REHEARSALS = (
     "AVL-WIF-001",

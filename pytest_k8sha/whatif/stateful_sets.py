@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, owner_of, value_at
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.whatif.replicas import Replica, Source
 
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _SCHEDULING = (
     "affinity", "hostNetwork", "nodeSelector", "overhead", "preemptionPolicy", "priority", "resources", "tolerations",

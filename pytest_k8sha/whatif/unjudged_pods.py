@@ -10,7 +10,7 @@ from pytest_k8sha.core.kubernetes.objects import is_ready, owner_of, value_at
 from pytest_k8sha.core.model import ObjectRef
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.whatif.replicas import Replica, Source
 
 _NOT_READY = (

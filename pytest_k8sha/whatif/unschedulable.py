@@ -11,7 +11,7 @@ from pytest_k8sha.rules.workloads.scheduler import node_affinity
 from pytest_k8sha.whatif.outcomes import CAPACITY, Cause
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.whatif.replicas import Replica, Source
 
 _RULES = {

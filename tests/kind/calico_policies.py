@@ -6,7 +6,8 @@ from collections.abc import Sequence
 from random import Random
 
 from pytest_k8sha.core import yaml_io
-from tests.kind.policy_packets import APPS, TEAMS, Object
+from pytest_k8sha.core.kubernetes.objects import Object
+from tests.kind.policy_packets import APPS, TEAMS
 
 CALICO = "crd.projectcalico.org/v1"
 OTHER_KINDS = {

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from random import Random
 
-from tests.kind.policy_packets import APPS, TEAMS, Object
+from pytest_k8sha.core.kubernetes.objects import Object
+from tests.kind.policy_packets import APPS, TEAMS
 
 NAMESPACE = "k8s:io.kubernetes.pod.namespace"
 TEAM = "k8s:io.cilium.k8s.namespace.labels.team"

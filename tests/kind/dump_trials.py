@@ -17,8 +17,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.kube.resources import Object
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup.databases.dump_source import job_pod_spec

@@ -5,10 +5,10 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 from random import Random
-from typing import Any
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube.streaming.execute import execute
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.meshes.callers import CONTAINER, Caller
@@ -17,8 +17,6 @@ from pytest_k8sha.faults.meshes.testbed import OUTSIDER, Testbed
 from pytest_k8sha.systems.istio.service_meshes import SECURITY, Istio
 from tests.kind.istio_rig import ROOT
 from tests.kind.service_meshes import Comparison, evaluated
-
-Object = dict[str, Any]
 
 METHODS, PATHS = ("GET", "POST", "PUT"), "/{a,b/x,other}"
 """One request for each case that the policies can tell apart. curl expands the braces."""

@@ -14,7 +14,7 @@ from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.objects import Object, name_of, value_at
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.faults.meshes import callers
@@ -24,8 +24,6 @@ from pytest_k8sha.systems.linkerd.policy_evaluation import DEFAULT_POLICY, GROUP
 from pytest_k8sha.systems.linkerd.policy_rules import ACCESS_POLICIES, GATEWAY_API, INJECT
 from tests.kind.linkerd_rig import OFFICE, TIMEOUT, namespace
 from tests.kind.service_meshes import Comparison, evaluated
-
-Object = dict[str, Any]
 
 BANK, SHOP = "bank", "shop"
 PORTS, MARKER, UNDECLARED = range(8001, 8013), 8100, 8200

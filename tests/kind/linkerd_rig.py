@@ -16,7 +16,7 @@ from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.certs import Authority
 from pytest_k8sha.core import yaml_io
-from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.objects import Object, name_of
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
@@ -27,8 +27,6 @@ from pytest_k8sha.systems.kind.engine import Engine
 from pytest_k8sha.systems.linkerd.service_meshes import COMPONENT, INJECT
 from tests.kind import kind_clusters, service_meshes
 from tests.third_party import program
-
-Object = dict[str, Any]
 
 ROOT, OFFICE = "linkerd", "office"
 """The namespaces of the control plane, and of a pod whose address is not in Linkerd's ``clusterNetworks``."""

@@ -15,6 +15,7 @@ import pytest
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.core.kubernetes.objects import is_ready
 from pytest_k8sha.core.model import Impact, Run
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
@@ -22,7 +23,6 @@ from pytest_k8sha.faults.chaos.engines.registry import engine_for
 from pytest_k8sha.faults.chaos.experiment import Experiment
 from pytest_k8sha.faults.chaos.manifests import spec_from_manifest as as_order
 from pytest_k8sha.faults.chaos.spec import ExperimentSpec
-from pytest_k8sha.rules.workloads.model import is_ready
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION
 from pytest_k8sha.systems.kind.engine import Engine
 from tests.kind import kind_clusters, mesh_daemon, serving_rig

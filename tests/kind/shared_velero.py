@@ -12,8 +12,8 @@ from urllib.parse import urlsplit
 import yaml
 
 from pytest_k8sha import Cluster
-from pytest_k8sha.clusters.kube.resources import Object
 from pytest_k8sha.clusters.verbs.images import containers
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan

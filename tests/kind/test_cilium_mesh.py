@@ -14,7 +14,7 @@ import pytest
 from pytest_k8sha.clusters.fleet import Fleet
 from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.errors import ApiError
-from pytest_k8sha.core.kubernetes.objects import condition
+from pytest_k8sha.core.kubernetes.objects import Object, condition
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
@@ -32,7 +32,6 @@ from tests.integration.helpers.commands import Home
 from tests.kind import cilium_mesh_rig, kind_clusters, policy_packets, trial_services
 from tests.kind.cilium_mesh_rig import Mesh
 from tests.kind.kind_clusters import Images
-from tests.kind.policy_packets import Object
 from tests.kind.trial_services import await_server
 
 GOOD = {GLOBAL: "true", AFFINITY: "local"}

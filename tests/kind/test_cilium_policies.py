@@ -8,14 +8,14 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.core import yaml_io
-from pytest_k8sha.core.kubernetes.objects import condition
+from pytest_k8sha.core.kubernetes.objects import Object, condition
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.lint.for_systems.network_addons import INVALID_POLICY, ClusterScope
 from pytest_k8sha.systems.cilium import policy_rules
 from tests.kind import cilium_policies, cilium_rig, kind_clusters, plugin_rig, policy_packets
 from tests.kind.cilium_policies import NAMESPACE
 from tests.kind.kind_clusters import Images
-from tests.kind.policy_packets import IGNORED, Object, agreement
+from tests.kind.policy_packets import IGNORED, agreement
 
 SEEDS = 20
 

@@ -18,7 +18,7 @@ import yaml
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.certs import Authority
 from pytest_k8sha.core.errors import ApiError
-from pytest_k8sha.core.kubernetes.objects import is_ready, name_of, value_at
+from pytest_k8sha.core.kubernetes.objects import Object, is_ready, name_of, value_at
 from pytest_k8sha.core.kubernetes.patches import merge
 from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.rules import mutants
@@ -29,7 +29,7 @@ from pytest_k8sha.systems.kamaji import SYSTEM
 from pytest_k8sha.systems.kind.engine import Engine
 from pytest_k8sha.systems.kind.options import KindOptions
 from tests import detection, third_party
-from tests.integration.helpers.guest_hosts import Host, Object, linted, problems
+from tests.integration.helpers.guest_hosts import Host, linted, problems
 from tests.kind import kind_clusters
 from tests.kind.kind_clusters import Images
 

@@ -11,12 +11,12 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core.kubernetes.objects import is_ready
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos import lock
 from pytest_k8sha.faults.probes.cluster_health import state_recorder
 from pytest_k8sha.rules.mutants import Change, Mutant
-from pytest_k8sha.rules.workloads.model import is_ready
 from pytest_k8sha.systems.kind.engine import Engine
 from tests.kind import csi_rig, kind_clusters, serving_rig
 from tests.kind.beside_rig import renamed

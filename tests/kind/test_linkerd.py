@@ -15,7 +15,7 @@ import yaml
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.errors import ApiError, Inconclusive
-from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.objects import Object, name_of
 from pytest_k8sha.core.kubernetes.patches import merge
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.meshes.callers import PATH
@@ -39,7 +39,6 @@ from tests.kind.linkerd_policies import (
     PORTS,
     SHOP,
     UNDECLARED,
-    Object,
     Tenants,
     account,
     authorization,

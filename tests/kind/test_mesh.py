@@ -11,13 +11,13 @@ import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.errors import FileProblems, Inconclusive
+from pytest_k8sha.core.kubernetes.objects import is_ready
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos import files
 from pytest_k8sha.faults.chaos.engine import Observation, Plan
 from pytest_k8sha.faults.chaos.experiment import Aborted
 from pytest_k8sha.faults.chaos.manifests import spec_from_manifest as as_order
 from pytest_k8sha.faults.chaos.preflight import Refused
-from pytest_k8sha.rules.workloads.model import is_ready
 from pytest_k8sha.systems.chaos_mesh import controller_lease
 from pytest_k8sha.systems.chaos_mesh import manifest as manifests
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION

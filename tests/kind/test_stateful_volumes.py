@@ -8,13 +8,13 @@ import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.core.kubernetes.objects import is_ready
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup.plan import VolumePlan
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.rules.workloads.model import is_ready
 from pytest_k8sha.suites.restore import volumes
 from tests import detection
 from tests.kind.beside_rig import renamed

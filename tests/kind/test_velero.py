@@ -12,13 +12,13 @@ import yaml
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.streaming.execute import execute
+from pytest_k8sha.core.kubernetes.objects import is_ready
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.rules.workloads.model import is_ready
 from pytest_k8sha.systems.kind.engine import Engine
 from pytest_k8sha.systems.velero import SYSTEM as VELERO_SYSTEM
 from pytest_k8sha.systems.velero import server

@@ -7,13 +7,13 @@ from collections.abc import Iterator
 import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core.kubernetes.objects import is_ready
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup.plan import VolumePlan
 from pytest_k8sha.faults.probes.cluster_health.control_plane import server_time
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.mutants import Change, Mutant
-from pytest_k8sha.rules.workloads.model import is_ready
 from pytest_k8sha.systems.csi_snapshots import SYSTEM as CSI_SNAPSHOTS_SYSTEM
 from pytest_k8sha.systems.csi_snapshots import snapshots as csi_snapshots
 from pytest_k8sha.systems.csi_snapshots import trial_restore as volume_snapshots

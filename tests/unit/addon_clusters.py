@@ -9,14 +9,13 @@ import yaml
 
 from pytest_k8sha.clusters.kube.discovery import Kind
 from pytest_k8sha.core.errors import ApiError
-from pytest_k8sha.core.kubernetes.objects import group_of
+from pytest_k8sha.core.kubernetes.objects import Object, group_of
 from pytest_k8sha.rules.tenancy.network import tenant_connections
 from tests.unit.uncached import uncached
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-Object = dict[str, Any]
 CLOSED, UNKNOWN, EVERY_PORT = "closed", "not evaluated", "every port"
 ADDRESSES = {"shop": "10.1.0.1", "bank": "10.2.0.1"}
 

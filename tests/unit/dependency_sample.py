@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-Object = dict[str, Any]
+from pytest_k8sha.core.kubernetes.objects import Object
 
 
 def manifest(api_version: str, kind: str, path: str, **fields: Any) -> Object:

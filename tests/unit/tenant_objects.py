@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-Object = dict[str, Any]
+from pytest_k8sha.core.kubernetes.objects import Object
 
 
 def namespace(name: str, labels: dict[str, str] | None = None, **metadata: Any) -> Object:

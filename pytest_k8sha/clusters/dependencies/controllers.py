@@ -10,7 +10,7 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, name_of, value_at
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _CLASS_ANNOTATION = "kubernetes.io/ingress.class"
 _DEFAULT_CLASS = "ingressclass.kubernetes.io/is-default-class"

@@ -54,7 +54,7 @@ from pytest_k8sha.core.text import plural_of
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.settings import ConfigMaps
     from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 ANNOTATION = "k8sha.dev/dependencies"
 """On the namespace kube-system of a copy, whose values are redacted: the map of its source."""

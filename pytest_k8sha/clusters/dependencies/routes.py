@@ -12,7 +12,7 @@ from pytest_k8sha.core.model import ObjectRef
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.services import Services
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 GATEWAY_API = "gateway.networking.k8s.io"
 ROUTE_KINDS = ("HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute", "UDPRoute")

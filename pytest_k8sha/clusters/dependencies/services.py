@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.addresses import Address
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _CLUSTER_SUFFIX = re.compile(r"\.svc(\.(?!clusterset\.local$|.*\bglobal$).*)?$")
 """Any cluster domain, except those under which other clusters export their Services."""

@@ -10,7 +10,7 @@ from pytest_k8sha.clusters.dependencies.addresses import is_secret
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.edges import Source
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
     ConfigMaps = Mapping[tuple[str, str], Mapping[str, str]]
     """The data by namespace and name."""

@@ -13,7 +13,7 @@ from pytest_k8sha.clusters.dependencies.services import split_cluster_suffix
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.addresses import Address
     from pytest_k8sha.clusters.dependencies.edges import Source
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _NO_SERVICE = re.compile(
     r"[^a-z].*|localhost|true|false|yes|no|on|off|none|null|nil|auto|all|any|default|disabled"

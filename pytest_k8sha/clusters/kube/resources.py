@@ -12,10 +12,10 @@ from pytest_k8sha.core.model import LABEL_RUN, ObjectRef
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.discovery import Kind, Requests
     from pytest_k8sha.clusters.kube.watch import Event
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
 
-Object = dict[str, Any]
 
 FIELD_MANAGER = "pytest-k8sha"
 PAGE = 500

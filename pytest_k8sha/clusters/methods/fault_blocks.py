@@ -11,8 +11,8 @@ from pytest_k8sha.clusters.verbs.verbs import START
 from pytest_k8sha.core.assertions.blocks import must_enter
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.verbs.verbs import Reference
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from pydantic import BaseModel
 
     from pytest_k8sha.clusters.kube.etcd import EtcdAccess
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.runtime.processes import ProcessId
     from pytest_k8sha.core.safety.journal import Journal
 

@@ -15,7 +15,7 @@ from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
 from pytest_k8sha.core.text import listed
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _Target = Mapping[str, str]
 

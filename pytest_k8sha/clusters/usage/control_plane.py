@@ -13,7 +13,7 @@ from pytest_k8sha.core.kubernetes.objects import name_of, owner_of, value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 DEFAULT_ETCD_QUOTA = 2 * 2**30
 

@@ -16,7 +16,7 @@ from pytest_k8sha.core.runtime import garbage_collection
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 GROUP = "metrics.k8s.io"
 _MAX_SAMPLE_AGE = 3600

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, NamedTuple
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.usage.model import Peaks
     from pytest_k8sha.clusters.usage.options import MonitoringOptions
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 class Query(NamedTuple):

@@ -13,7 +13,7 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.kubernetes.objects import condition, group_of, is_ready
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
     Judgement = tuple[bool, str]
     """Whether the condition is met, and a description of the current state."""

@@ -12,7 +12,7 @@ from pytest_k8sha.core.safety.secret_masks import Masks
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 TAIL = 10
 """The number of log lines in a message."""

@@ -8,7 +8,7 @@ from pytest_k8sha.core.add_ons import ReadinessRule
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 GATEWAY_API = "gateway.networking.k8s.io"
 

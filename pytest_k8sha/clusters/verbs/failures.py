@@ -20,7 +20,7 @@ from pytest_k8sha.core.kubernetes.quantity import scaled
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 SOON = 10.0
 """Seconds after which a failure that is often transient, such as a registry error, is considered permanent."""

@@ -22,8 +22,8 @@ from pytest_k8sha.core.kubernetes.objects import is_serving, name_of, value_at
 from pytest_k8sha.core.wait import at_once
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.verbs.references import ObjectName
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 

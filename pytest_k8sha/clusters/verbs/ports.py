@@ -10,7 +10,7 @@ from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here

@@ -33,9 +33,9 @@ from pytest_k8sha.core.model import Impact
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.verbs.conditions import WaitCondition
     from pytest_k8sha.clusters.verbs.node_images import NodeImages
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.safety.guard import Guard
 
     Reference = str | Mapping[str, Any]

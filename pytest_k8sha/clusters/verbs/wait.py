@@ -17,10 +17,10 @@ from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.verbs.conditions import Goal
     from pytest_k8sha.clusters.verbs.failures import Failure
     from pytest_k8sha.clusters.verbs.references import ObjectName
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
 

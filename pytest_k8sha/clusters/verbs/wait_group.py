@@ -12,9 +12,9 @@ from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.verbs.conditions import Goal
     from pytest_k8sha.clusters.verbs.references import ObjectName
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 

@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+Object = dict[str, Any]
+"""An object of the Kubernetes API, as parsed from its JSON."""
+
 
 def controller(obj: Mapping[str, Any]) -> Mapping[str, Any]:
     """Returns the owner reference of an object's controller (there is at most one); empty if it has none."""

@@ -18,7 +18,8 @@ from pytest_k8sha.core.model import nonce
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.kube.resources import Object, Resource
+    from pytest_k8sha.clusters.kube.resources import Resource
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 HOME = "/k8sha/home"
 """An empty folder that the pod may write to."""

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.core.errors import K8shaError, RequestError
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.objects import controller, labels_of, name_of
+from pytest_k8sha.core.kubernetes.objects import controller, is_terminated, labels_of, name_of
 from pytest_k8sha.core.model import LABEL_RUN
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.disaster_recovery.databases.engine import (
@@ -30,11 +30,10 @@ from pytest_k8sha.disaster_recovery.databases.engine import (
 )
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase, group_of
 from pytest_k8sha.rules.workloads.inventory import is_judged
-from pytest_k8sha.rules.workloads.model import is_terminated
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.databases.named import NamedDatabase
 
 MAX_PARALLEL = 8

@@ -19,7 +19,7 @@ from pytest_k8sha.disaster_recovery.databases.services import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
 
 _END = r"|(?![\w.-])"

@@ -14,7 +14,7 @@ from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.faults.probes.data_loss.writes import Record
 
 _LOGIN = Path(__file__).with_name("login.sh").read_text()

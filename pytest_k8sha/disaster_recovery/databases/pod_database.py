@@ -13,18 +13,23 @@ from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.clusters.cleanup.undo_names import TABLES
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import EnvironmentFailure, Inconclusive, K8shaError
-from pytest_k8sha.core.kubernetes.objects import controller, is_serving, labels_of, name_of
+from pytest_k8sha.core.kubernetes.objects import (
+    controller,
+    is_serving,
+    is_terminated,
+    labels_of,
+    name_of,
+)
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import parallel_map, wait_at_most
 from pytest_k8sha.disaster_recovery.databases.database import Connection, primary_of
 from pytest_k8sha.disaster_recovery.databases.engine import DATABASE_ENGINES, Login, Server
 from pytest_k8sha.faults.probes.data_loss.stores import TIMEOUT, SqlRefused
 from pytest_k8sha.faults.probes.data_loss.writes import Outcome, Record
-from pytest_k8sha.rules.workloads.model import is_terminated
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.databases.engine import (
         Endpoint,
         Engine,

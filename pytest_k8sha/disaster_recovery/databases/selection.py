@@ -16,7 +16,7 @@ from pytest_k8sha.rules.workloads.operators import owner_by_labels
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.databases.database import Database
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames

@@ -21,7 +21,7 @@ from pytest_k8sha.core.kubernetes.objects import (
 from pytest_k8sha.core.wait import wait_at_most
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
 
 WRITE = "write"

@@ -25,7 +25,14 @@ from pytest_k8sha.clusters.providers.base import Listener
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, K8shaError, RequestError
 from pytest_k8sha.core.kubernetes import pod_resources
-from pytest_k8sha.core.kubernetes.objects import condition, is_terminated, name_of, value_at
+from pytest_k8sha.core.kubernetes.objects import (
+    condition,
+    controller,
+    is_ready,
+    is_terminated,
+    name_of,
+    value_at,
+)
 from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.disaster_recovery.multicluster import VERBS
@@ -33,11 +40,10 @@ from pytest_k8sha.faults.probes.clients import tls_handshake
 from pytest_k8sha.faults.probes.cluster_health.control_plane import age, parse_health
 from pytest_k8sha.rules.tenancy.permissions.access import Pair, Rule
 from pytest_k8sha.rules.workloads.cluster_nodes import node_lifecycle
-from pytest_k8sha.rules.workloads.model import controller, is_ready
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 LATENCY_SAMPLES = 5

@@ -25,7 +25,7 @@ from pytest_k8sha.core.errors import (
     RequestError,
     UsageError,
 )
-from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import at_once
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
@@ -34,7 +34,6 @@ from pytest_k8sha.rules.workloads.networking.route_apis import ROUTE_APIS
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
 
-Object = dict[str, Any]
 
 TIMEOUT = 60.0
 """The timeout in seconds for reading all clusters."""

@@ -18,10 +18,9 @@ from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.kubernetes.objects import Object
 
     Make = Callable[[Mapping[str, Cluster]], "FederationEngine"]
-
-Object = dict[str, Any]
 
 
 @dataclass(frozen=True)

@@ -11,10 +11,11 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, ClassVar
 
 from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.disaster_recovery.multicluster.engines import Object, customize_for_cluster
+from pytest_k8sha.disaster_recovery.multicluster.engines import customize_for_cluster
 from pytest_k8sha.disaster_recovery.multicluster.hub import Feature, HubEngine, Placement
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.multicluster.federation import SourcePlan
 
 

@@ -19,7 +19,6 @@ from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.disaster_recovery.multicluster.engines import (
     ClusterOverride,
     FederationEngine,
-    Object,
     put,
     take,
 )
@@ -27,6 +26,7 @@ from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 Feature = Literal["weights", "discovery"]
 

@@ -33,7 +33,7 @@ from pytest_k8sha.faults.probes.interval import Interval
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.multicluster.federation import PropagationPlan
 
 CHANGE_CONTROLS = [

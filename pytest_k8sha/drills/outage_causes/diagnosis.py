@@ -24,8 +24,8 @@ from pytest_k8sha.rules.tenancy.failure_state.object_reader import OBJECTS, Read
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.drills.context import Context
-    from pytest_k8sha.rules.workloads.objects import Object
 
 BUDGET = 3.0
 """Seconds for the requests to one cluster."""

@@ -16,6 +16,7 @@ from pytest_k8sha.clusters.verbs import failures
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.kubernetes import selectors
 from pytest_k8sha.core.kubernetes.objects import (
+    Object,
     condition,
     controller,
     is_being_deleted,
@@ -30,7 +31,7 @@ from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.disaster_recovery.continuity.drill_record import Cause
 from pytest_k8sha.drills.outage_causes import spread_causes
-from pytest_k8sha.rules.workloads.objects import Object, budget_selects
+from pytest_k8sha.rules.workloads.objects import budget_selects
 from pytest_k8sha.rules.workloads.scheduler import node_affinity
 
 _KUBELET_MESSAGES = failures.IMAGES | failures.NO_IMAGE | {"CreateContainerConfigError"}

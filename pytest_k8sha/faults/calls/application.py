@@ -12,7 +12,7 @@ from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, na
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 Address = tuple[str, int]
 """An IP address and a port; 0 is every port."""

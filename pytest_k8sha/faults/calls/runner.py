@@ -17,7 +17,7 @@ from pytest_k8sha.faults.chaos.faults import pod_fault
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.faults.calls.fault import Call, CallFault, Dependency
     from pytest_k8sha.faults.calls.proxy import Proxy
 

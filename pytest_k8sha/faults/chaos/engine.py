@@ -15,8 +15,8 @@ from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.base import Address
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.faults.chaos.spec import ExperimentSpec, ManifestFormat
 
 

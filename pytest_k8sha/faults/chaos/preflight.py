@@ -15,21 +15,29 @@ import random
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.objects import controller, is_being_deleted, labels_of, value_at
+from pytest_k8sha.core.kubernetes.objects import (
+    Object,
+    controller,
+    is_being_deleted,
+    is_serving,
+    is_terminated,
+    labels_of,
+    value_at,
+)
 from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.faults.chaos.engine import Candidates, Plan, Target
 from pytest_k8sha.faults.chaos.spec import RULES, Choice, ExperimentSpec, Pods
 from pytest_k8sha.rules.workloads.cluster_nodes import node_roles
 from pytest_k8sha.rules.workloads.disruptions.budgets import bound, desired_healthy
-from pytest_k8sha.rules.workloads.model import Workload, is_serving, is_terminated
 from pytest_k8sha.rules.workloads.namespaces import is_system
 
-Object = dict[str, Any]
+if TYPE_CHECKING:
+    from pytest_k8sha.rules.workloads.model import Workload
 
 ETCD = {"component": "etcd", "tier": "control-plane"}
 """The labels that kubeadm gives etcd pods."""

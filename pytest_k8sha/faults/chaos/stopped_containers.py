@@ -21,7 +21,7 @@ from pytest_k8sha.faults.probes.outage import Fault
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 SUFFIX = "@stopped-by-k8sha"
 """Makes an image name invalid. The registry stays the same, for admission policies that check it."""

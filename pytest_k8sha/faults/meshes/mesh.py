@@ -13,7 +13,7 @@ from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 APP, VERSION = "app", "version"
 """The labels of the experiment's pods. The ``app`` of a pod is also the name of its service account."""

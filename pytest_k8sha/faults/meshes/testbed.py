@@ -27,7 +27,7 @@ from pytest_k8sha.rules.tenancy.network.probing import probe_pods
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
 
 T = TypeVar("T")

@@ -7,9 +7,8 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import K8shaError
-from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
+from pytest_k8sha.core.kubernetes.objects import is_ready, labels_of, value_at
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.rules.workloads.model import is_ready
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

@@ -31,7 +31,7 @@ from pytest_k8sha.rules.workloads.networking.service_frontends import PATH
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _CONNECT_TIMEOUT = 2.0
 _TOLERATED_DELAY = 0.25

@@ -14,7 +14,7 @@ from pytest_k8sha.core.kubernetes.objects import condition, group_of, value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 def is_workload(obj: Object) -> bool:

@@ -16,7 +16,7 @@ from pytest_k8sha.core.errors import (
     K8shaError,
     WaitFailed,
 )
-from pytest_k8sha.core.kubernetes.objects import is_serving
+from pytest_k8sha.core.kubernetes.objects import is_serving, is_terminated
 from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually, parallel_map
@@ -32,11 +32,11 @@ from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.rules.tenancy.network.probing import probe_pods
 from pytest_k8sha.rules.tenancy.resource_usage.cpu_usage import Meter, meter
 from pytest_k8sha.rules.workloads.cluster_nodes.node_roles import is_control_plane
-from pytest_k8sha.rules.workloads.model import ZONE, is_terminated
+from pytest_k8sha.rules.workloads.model import ZONE
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.faults.chaos.experiment import Experiment
     from pytest_k8sha.faults.service_tests.traffic import Traffic
 

@@ -17,7 +17,7 @@ from pytest_k8sha.faults.probes.sample import Outcome
 from pytest_k8sha.faults.probes.target import HEALTH_CHECK, Target
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.faults.probes.clients.protocols import Result
 
 _GRPC_SCHEMES = {"http": "grpc", "https": "grpcs"}

@@ -17,7 +17,7 @@ from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 INVALID_IMAGE = "k8sha-pod-lost:"
 """An empty tag is not a valid image reference."""

@@ -30,7 +30,7 @@ from pytest_k8sha.rules.workloads.inventory import KINDS
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
 

@@ -30,8 +30,8 @@ from pytest_k8sha.rules.workloads.networking.service_frontends import PATH
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.methods.resilience_verbs import TrafficSpec
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames

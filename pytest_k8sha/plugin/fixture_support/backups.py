@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     import pytest
 
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.backup.namespaces.method import SavedNamespace
     from pytest_k8sha.plugin.session import Session
 

@@ -21,7 +21,7 @@ from pytest_k8sha.rules.tenancy.failure_state import diagnostics
 if TYPE_CHECKING:
     import pytest
 
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.faults.probes.availability import Probe
     from pytest_k8sha.faults.probes.target import Target
     from pytest_k8sha.plugin.session import Session

@@ -30,8 +30,8 @@ from pytest_k8sha.plugin.item_state import case_of, judge_of, needs_of, uses_cha
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.dependencies.edges import Edge
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.methods.write_verbs import Writes, WritesSpec
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.faults.calls.proxy import Proxy
     from pytest_k8sha.faults.service_tests.traffic import Traffic
     from pytest_k8sha.plugin.fixture_support.chaos_fixture import Chaos

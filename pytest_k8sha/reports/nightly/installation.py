@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.rules import permissions
 
-Object = dict[str, Any]
+if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 FLEET = "fleet.yaml"
 TENANTS = "tenants.yaml"

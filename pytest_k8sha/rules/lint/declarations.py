@@ -14,11 +14,11 @@ from pytest_k8sha.core.grouping import grouped
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.lint.engine.finding import Rule
     from pytest_k8sha.rules.lint.for_systems.config_files import ConfigFormat
     from pytest_k8sha.rules.lint.for_systems.text_files import TextFormat
-    from pytest_k8sha.rules.workloads.objects import Object
 
     ObjectRule = Callable[[Object, Scope], Iterable[Finding]]
     ObjectRules = Mapping[tuple[str, str], Sequence[ObjectRule]]

@@ -24,8 +24,9 @@ from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import counts
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.lint.sources.manifest import Manifest
-    from pytest_k8sha.rules.workloads.model import Object, Workload
+    from pytest_k8sha.rules.workloads.model import Workload
 
 MAX_UNAVAILABLE = "spec.strategy.rollingUpdate.maxUnavailable"
 _LIST_PARTS = re.compile(r"^(items\[\d+\]\.)+|(\[0\])+$")

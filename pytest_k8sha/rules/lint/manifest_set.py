@@ -8,6 +8,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, labels_of
 from pytest_k8sha.core.kubernetes.selectors import required_labels
 from pytest_k8sha.rules.lint import kinds
 from pytest_k8sha.rules.lint.engine import structure
@@ -24,8 +25,7 @@ from pytest_k8sha.rules.workloads.custom_kinds import (
     by_group_and_kind,
     controller_labels,
 )
-from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
-from pytest_k8sha.rules.workloads.objects import annotations_of, labels_of
+from pytest_k8sha.rules.workloads.model import Inventory, Workload
 from pytest_k8sha.rules.workloads.workload import KINDS, has_template
 
 if TYPE_CHECKING:

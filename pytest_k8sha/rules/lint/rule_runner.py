@@ -43,10 +43,10 @@ from pytest_k8sha.rules.lint.whole_set import WholeSet
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.lint.declarations import ObjectRule
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
     from pytest_k8sha.rules.lint.sources.manifest import Manifest
-    from pytest_k8sha.rules.workloads.objects import Object
 
 _CONTAINER_MODULES = (
     scripts,

@@ -14,7 +14,7 @@ from pytest_k8sha.core.kubernetes.objects import labels_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _MAX_EXAMPLES = 5
 

@@ -14,7 +14,8 @@ from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object, Resource
+    from pytest_k8sha.clusters.kube.resources import Resource
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 DELETION = 60.0
 """Seconds for an object and its pods to be deleted."""

@@ -15,7 +15,7 @@ from pytest_k8sha.core.registry import ExtensionPoint
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.discovery import Kind
-    from pytest_k8sha.rules.workloads.model import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 @dataclass(frozen=True)

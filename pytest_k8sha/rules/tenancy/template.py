@@ -29,7 +29,7 @@ from pytest_k8sha.rules.tenancy.tenant import Persona, TenancyModel, Tenant
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 TENANT_FILE = "tenant.yaml"
 QUOTA_STATUS_TIMEOUT = 120.0

@@ -23,9 +23,10 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.kube.resources import Object, Resource
+    from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.clusters.spec import Expectations, TenantOrder
     from pytest_k8sha.clusters.verbs.verbs import Reference
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 class Persona:

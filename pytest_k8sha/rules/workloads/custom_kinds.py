@@ -11,7 +11,7 @@ from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.workloads.workload import Workload
 
 _CONTROLLER_LABELS = (

@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING, Any, NoReturn, cast
 
 from pytest_k8sha.core.errors import ApiError, UsageError, WaitTimeout
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import Object, is_ready, labels_of, value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import plural_of
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.workloads import owners, starting
-from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload, is_ready
+from pytest_k8sha.rules.workloads.model import Inventory, Workload
 from pytest_k8sha.rules.workloads.namespaces import has_own_name, is_managed
-from pytest_k8sha.rules.workloads.objects import labels_of, value_at
 from pytest_k8sha.rules.workloads.starting import LATE_PODS as LATE_PODS
 from pytest_k8sha.rules.workloads.starting import YOUNG as YOUNG
 from pytest_k8sha.rules.workloads.workload import KINDS as KINDS

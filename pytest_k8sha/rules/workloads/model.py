@@ -11,6 +11,7 @@ from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes import limit_ranges
 from pytest_k8sha.core.kubernetes.objects import (
+    Object,
     controller,
     is_ready,
     is_serving,
@@ -19,7 +20,7 @@ from pytest_k8sha.core.kubernetes.objects import (
     value_at,
 )
 from pytest_k8sha.rules.workloads.indexes import Contents, Indexes
-from pytest_k8sha.rules.workloads.objects import Object, age, budget_selects, newest, subject
+from pytest_k8sha.rules.workloads.objects import age, budget_selects, newest, subject
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.rules.workloads.scaling import scale_to_zero, singletons
 from pytest_k8sha.rules.workloads.scheduler.node_filters import NodeFilters

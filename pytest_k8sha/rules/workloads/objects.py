@@ -1,30 +1,18 @@
-"""The accessors that workload rules use: those of `core.kubernetes.objects`, and the age and name of an object."""
+"""The age and the name of an object, as workload rules report them."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from datetime import datetime
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.resources import Object
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.kubernetes.objects import (
-    annotations_of,
-    controller,
-    group_of,
-    is_ready,
-    is_serving,
-    is_terminated,
-    labels_of,
-    owner_of,
-    value_at,
-)
 from pytest_k8sha.core.kubernetes.selectors import selects
 
-__all__ = [
-    "Object", "age", "annotations_of", "budget_selects", "controller", "display_name", "group_of", "is_ready",
-    "is_serving", "is_terminated", "labels_of", "newest", "owner_of", "subject", "value_at",
-]  # fmt: skip
+if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.objects import (
+        Object,
+    )
 
 
 def newest(objects: list[Object]) -> Object:

@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.kubernetes.objects import Object, group_of, value_at
 from pytest_k8sha.core.registry import ExtensionPoint
-from pytest_k8sha.rules.workloads.objects import Object, group_of, value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.objects import (
+    Object,
     annotations_of,
     group_of,
     is_terminated,
@@ -19,7 +20,7 @@ from pytest_k8sha.core.kubernetes.objects import (
     value_at,
 )
 from pytest_k8sha.rules.workloads import custom_kinds, operators
-from pytest_k8sha.rules.workloads.objects import Object, newest
+from pytest_k8sha.rules.workloads.objects import newest
 from pytest_k8sha.rules.workloads.unmanaged_pods import NO_SERVICE, runs_to_completion
 from pytest_k8sha.rules.workloads.workload import Workload, has_template, role_of
 

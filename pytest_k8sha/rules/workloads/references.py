@@ -17,7 +17,7 @@ from pytest_k8sha.rules.workloads.fixes import replicas as replica_fixes
 from pytest_k8sha.rules.workloads.fixes import services as service_fixes
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.manifests import Manifests, unknown_services
-from pytest_k8sha.rules.workloads.model import HOST, SINGLE_WORKER, Inventory, Object, Workload
+from pytest_k8sha.rules.workloads.model import HOST, SINGLE_WORKER, Inventory, Workload
 from pytest_k8sha.rules.workloads.networking.selector_targets import selectors
 from pytest_k8sha.rules.workloads.pod_placement.confinement import POD, confinement
 from pytest_k8sha.rules.workloads.results import require
@@ -27,6 +27,7 @@ from pytest_k8sha.rules.workloads.scheduler.topology import Topology
 from pytest_k8sha.rules.workloads.state import is_database, program_of
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
 
 __all__ = ["WARM_UP", "autoscalers", "replicas", "selectors", "stateful_services"]

@@ -9,12 +9,13 @@ from functools import wraps
 from typing import TYPE_CHECKING, Concatenate, ParamSpec
 
 from pytest_k8sha.core.finding import Finding, Location
+from pytest_k8sha.core.kubernetes.objects import owner_of
 from pytest_k8sha.rules.workloads import operators
-from pytest_k8sha.rules.workloads.objects import owner_of
 from pytest_k8sha.rules.workloads.scaling import scale_to_zero
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 P = ParamSpec("P")
 

@@ -21,8 +21,8 @@ from pytest_k8sha.rules.workloads.results import require
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.objects import Object
 
     FixBuilder = Callable[[Cluster, Object, "Problem"], Fix | None]
     """Returns the fix for a problem if that depends on other objects, such as the nodes; None if no fix is safe."""

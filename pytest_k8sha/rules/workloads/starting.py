@@ -7,9 +7,10 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes import selectors
+from pytest_k8sha.core.kubernetes.objects import Object, is_ready
 from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import selected_replicas
-from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload, age, is_ready
+from pytest_k8sha.rules.workloads.model import Inventory, Workload, age
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client

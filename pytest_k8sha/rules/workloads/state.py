@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.workloads.workload import Workload
 
 DATA_PORTS = frozenset(

@@ -6,12 +6,13 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import controller, is_terminated, owner_of
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.workloads.objects import controller, is_terminated, owner_of
 from pytest_k8sha.rules.workloads.scaling import scale_to_zero
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.model import Inventory, Object
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.workloads.model import Inventory
 
 NO_SERVICE = frozenset({"Job", "Node"})
 """Controllers whose pods serve no requests: a Job's pods run to completion, and a static pod belongs to its node."""

@@ -7,15 +7,15 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
-from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.workloads.admission.injectors import proxy_names
-from pytest_k8sha.rules.workloads.objects import (
+from pytest_k8sha.core.kubernetes.objects import (
     Object,
     annotations_of,
     group_of,
     labels_of,
     owner_of,
 )
+from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.rules.workloads.admission.injectors import proxy_names
 
 KINDS = ("Deployment", "StatefulSet", "DaemonSet")
 """The built-in kinds of workloads."""

@@ -10,18 +10,25 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.verbs import container_logs, failures
 from pytest_k8sha.clusters.verbs.failures import Failure
 from pytest_k8sha.core.finding import Subject
-from pytest_k8sha.core.kubernetes.objects import condition, value_at
+from pytest_k8sha.core.kubernetes.objects import (
+    condition,
+    controller,
+    is_ready,
+    is_terminated,
+    value_at,
+)
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import unmanaged_pods
 from pytest_k8sha.rules.workloads.inventory import YOUNG, settled, without
-from pytest_k8sha.rules.workloads.model import age, controller, is_ready, is_terminated, require
+from pytest_k8sha.rules.workloads.model import age, require
 from pytest_k8sha.suites.availability import control_sets
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 CRASH_LOOP_RESTARTS = 2
 """The number of restarts after which a container that is down again counts as crash-looping."""

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _BOOKKEEPING = NOT_COPIED | {"endpoints", "endpointslices.discovery.k8s.io", REVISIONS}
 """The control plane keeps many of these, and none describes the health of anything."""

@@ -39,8 +39,9 @@ from pytest_k8sha.rules.workloads.results import require
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.providers.twin.provider import About
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.model import Inventory, Object
+    from pytest_k8sha.rules.workloads.model import Inventory
 
 _check = partial(check, impact="observe", controls=REDUNDANCY)
 

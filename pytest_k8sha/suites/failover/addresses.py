@@ -10,14 +10,14 @@ from typing import TYPE_CHECKING, TypeVar
 
 from pytest_k8sha.clusters.identity import ClusterSubject
 from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import at_once
 from pytest_k8sha.rules import address_ranges
 from pytest_k8sha.rules.address_ranges import NOUNS, AddressRange, Membership, Purpose
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.lint.engine.finding import severity_of
-from pytest_k8sha.rules.workloads.objects import Object, subject
+from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.failover.fleet import READ_TIMEOUT, cause_code, readable_clusters
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS

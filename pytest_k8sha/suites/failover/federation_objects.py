@@ -16,8 +16,8 @@ from pytest_k8sha.rules.workloads.results import require
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.objects import Object
 
     Rules = Mapping[tuple[str, str], Callable[[Object, Scope], Iterable[Finding | Problem]]]
     """Rules by the API group and kind of their objects."""

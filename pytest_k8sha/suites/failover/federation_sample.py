@@ -47,7 +47,8 @@ from pytest_k8sha.faults.chaos.spec import COMPONENTS, ExperimentSpec
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.disaster_recovery.multicluster.engines import FederationEngine, Object
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.disaster_recovery.multicluster.engines import FederationEngine
     from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
     from pytest_k8sha.rules.judge import Judge
 

@@ -21,7 +21,7 @@ from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTR
 from pytest_k8sha.rules.catalogue import Cause, check
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.multicluster.propagation import PropagationResult
     from pytest_k8sha.rules.judge import Judge
 

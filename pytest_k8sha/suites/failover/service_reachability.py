@@ -32,7 +32,7 @@ from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.fleet import Fleet
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.multicluster.federation import Plan, ServicePlan
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.network.probing.agnhost import Agent, Lane

@@ -20,7 +20,7 @@ from pytest_k8sha.suites.restore.controls import BACKUP
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.backup.plan import Plan
     from pytest_k8sha.rules.judge import Judge
 

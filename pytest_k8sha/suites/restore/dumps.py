@@ -33,7 +33,7 @@ from pytest_k8sha.suites.restore.controls import RESTORE
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import Table
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan, Plan
     from pytest_k8sha.disaster_recovery.databases.named import NamedDatabase

@@ -11,7 +11,7 @@ from pytest_k8sha.rules.workloads.admission.admission_requests import Request
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.suites.twin.request_log import Write
 
 _GROUP = "admissionregistration.k8s.io"

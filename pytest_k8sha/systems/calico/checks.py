@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.objects import is_ready
 from pytest_k8sha.extension import (
     Cause,
     Finding,
@@ -22,7 +23,7 @@ from pytest_k8sha.rules.lint.for_systems.network_addons import (
     container_of,
     judge_object,
 )
-from pytest_k8sha.rules.workloads.model import is_ready, require
+from pytest_k8sha.rules.workloads.model import require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
 from pytest_k8sha.suites.tenancy.controls import NETWORK_SEGMENTATION
 from pytest_k8sha.systems.calico import manifest_rules, policy_rules, pool_rules

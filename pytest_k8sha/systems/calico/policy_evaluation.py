@@ -56,7 +56,8 @@ from pytest_k8sha.rules.tenancy.network.steps import AllowRule, Step, Steps, tie
 from pytest_k8sha.systems.calico.selector_language import has, parse
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView, Object
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView
 
 GROUPS = ("crd.projectcalico.org", "projectcalico.org")
 MIRRORED = ("knp.", "kanp.", "kbanp.", "kcnp.")

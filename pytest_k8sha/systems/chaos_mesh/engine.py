@@ -13,6 +13,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.cleanup import undo
+from pytest_k8sha.core.kubernetes.objects import is_ready
 from pytest_k8sha.extension import (
     Inconclusive,
     UsageError,
@@ -33,7 +34,6 @@ from pytest_k8sha.faults.chaos.effects.meters import (
     name_of,
 )
 from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Plan, Target
-from pytest_k8sha.rules.workloads.model import is_ready
 from pytest_k8sha.systems.chaos_mesh import controller_lease, effects, install
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION, Part
 from pytest_k8sha.systems.chaos_mesh.forced_recovery import ForcedRecovery, started, undo_entry

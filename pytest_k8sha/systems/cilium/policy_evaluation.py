@@ -43,7 +43,8 @@ from pytest_k8sha.rules.tenancy.network.steps import AllowRule, Step, Steps, wit
 from pytest_k8sha.systems.cilium.policy_rules import RULE_LISTS, rejections
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView, Object
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView
 
 NAMESPACE = "io.kubernetes.pod.namespace"
 NAMESPACE_LABELS = "io.cilium.k8s.namespace.labels."

@@ -14,7 +14,7 @@ from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, owner_of
 from pytest_k8sha.systems.eks.pod_addresses import max_pods
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 AGENT = "aws-node"
 MAX_ADDRESSES = "vpc-cni-max-addresses"

@@ -9,7 +9,7 @@ from pytest_k8sha.rules.tenancy.network.addons import first_spec
 from pytest_k8sha.systems.istio import mesh_objects, policy_evaluation
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.tenancy.network.addons import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 ROOT_NAMESPACES = policy_evaluation.ROOT_NAMESPACES
 

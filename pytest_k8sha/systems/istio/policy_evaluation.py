@@ -45,7 +45,8 @@ from pytest_k8sha.systems.istio.mesh_objects import is_enforced, spec_of
 from pytest_k8sha.systems.istio.policy_rules import AUTHENTICATED, WELL_FORMED, Filter, RuleReader
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView, Object
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView
     from pytest_k8sha.rules.tenancy.network.conditions import Condition
     from pytest_k8sha.rules.tenancy.network.endpoints import Pod
     from pytest_k8sha.rules.tenancy.network.reachability import Workload

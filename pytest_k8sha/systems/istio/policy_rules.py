@@ -23,7 +23,7 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
 from pytest_k8sha.rules.tenancy.network.enforcers import unknown_fields
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.tenancy.network.cluster_view import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.tenancy.network.conditions import Condition
 
 Filter = Literal["http", "tcp", "ztunnel"]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.objects import is_terminated
 from pytest_k8sha.extension import (
     Cause,
     Problem,
@@ -15,7 +16,7 @@ from pytest_k8sha.extension import (
     redact_text,
     value_at,
 )
-from pytest_k8sha.rules.workloads.model import is_terminated, require
+from pytest_k8sha.rules.workloads.model import require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
 from pytest_k8sha.suites.availability.stateful.storage import report_problems
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS

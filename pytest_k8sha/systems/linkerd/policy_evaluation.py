@@ -47,7 +47,8 @@ from pytest_k8sha.rules.tenancy.network.policy import Selector
 from pytest_k8sha.rules.tenancy.network.steps import AllowRule, Step, allow_all
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView, Object
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView
     from pytest_k8sha.rules.tenancy.network.reachability import Workload
 
 GROUP = "policy.linkerd.io"

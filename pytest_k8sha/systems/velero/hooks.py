@@ -12,6 +12,7 @@ from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import commands
+from pytest_k8sha.core.kubernetes.objects import is_terminated
 from pytest_k8sha.extension import (
     Cause,
     NotEvaluated,
@@ -22,7 +23,6 @@ from pytest_k8sha.extension import (
     selects,
 )
 from pytest_k8sha.rules.judge import about
-from pytest_k8sha.rules.workloads.model import is_terminated
 from pytest_k8sha.suites.restore.controls import BACKUP
 from pytest_k8sha.systems.velero.template import includes
 

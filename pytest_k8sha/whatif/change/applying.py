@@ -35,9 +35,9 @@ from pytest_k8sha.whatif.change.manifests import Key
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.discovery import Kind
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
     from pytest_k8sha.core.fix import Change
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _TIMEOUT = 120.0
 _WEBHOOKS = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")

@@ -17,7 +17,7 @@ from pytest_k8sha.whatif.outcomes import FENCING
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.whatif.outcomes import Blocker, Scenario, WorkloadEffect
     from pytest_k8sha.whatif.replicas import Replica, Source
 

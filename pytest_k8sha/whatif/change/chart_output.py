@@ -7,7 +7,7 @@ from bisect import bisect_right
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 # A subchart, or a folder of the templates, may be named crds too.
 _COMMENT = re.compile(r"# Source: (?P<chart>[^/]+)(/charts/[^/]+)*/(?P<folder>crds|templates)/")

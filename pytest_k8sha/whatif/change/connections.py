@@ -28,7 +28,7 @@ from pytest_k8sha.whatif.change.effects import harmful
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.whatif.change.states import Rehearsal, State
 
 _DNS = PortRange("UDP", 53, 53)

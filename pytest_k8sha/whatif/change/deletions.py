@@ -12,7 +12,7 @@ from pytest_k8sha.whatif.change.effects import harmful, of_object
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.whatif.change.states import Rehearsal
 
 _IMPORTANT = frozenset(

@@ -18,7 +18,7 @@ from pytest_k8sha.core.text import one_line
 from pytest_k8sha.whatif.change import merging
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 MAX_FIELDS = 10
 _MAX_NAME = 120

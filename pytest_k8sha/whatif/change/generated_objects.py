@@ -10,7 +10,7 @@ from pytest_k8sha.core.kubernetes.objects import owner_of
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _PASSIVE = re.compile(
     r".*(Monitor|Rule|Route|(Network|Authorization)Policy|Autoscaler)|VirtualService|ScaledObject"

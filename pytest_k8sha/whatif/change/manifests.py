@@ -16,9 +16,9 @@ from pytest_k8sha.core.yaml_io import documents, encoding
 from pytest_k8sha.whatif.change.chart_output import Comments
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
     from pytest_k8sha.core.fix import Change
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 class Key(NamedTuple):

@@ -15,7 +15,7 @@ from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
 from pytest_k8sha.core.kubernetes.objects import annotations_of, value_at
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _ASSIGNED = {
     "PersistentVolumeClaim": (

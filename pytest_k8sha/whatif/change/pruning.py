@@ -17,7 +17,7 @@ from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.changes import ObjectsOfKind
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _PLAIN_KINDS = {
     "": ("Service", "PersistentVolumeClaim"),

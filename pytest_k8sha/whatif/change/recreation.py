@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.changes import managed_by, tools_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.whatif.change.manifests import Key
 
 

@@ -28,9 +28,9 @@ from pytest_k8sha.whatif.change.releases import Rendering, Upgrade
 from pytest_k8sha.whatif.change.states import Rehearsal, State
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.base import ClusterState
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.safety.journal import Journal
 
 

@@ -16,7 +16,7 @@ from pytest_k8sha.whatif.change.effects import harmful
 from pytest_k8sha.whatif.findings import REMEDIES
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.whatif.change.states import Rehearsal, State
 

@@ -25,7 +25,7 @@ from pytest_k8sha.whatif.findings import REMEDIES
 from pytest_k8sha.whatif.replicas import Replica, accepts
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.whatif.change.states import Rehearsal, State
 
 _RESOURCES = {

@@ -15,8 +15,8 @@ from pytest_k8sha.whatif.change.manifests import Key
 from pytest_k8sha.whatif.change.releases import Upgrade, release_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _OMIT_REPLICAS = (
     "leave spec.replicas out of the chart while an autoscaler is enabled. The upgrade that removes the field can "

@@ -16,8 +16,8 @@ from pytest_k8sha.whatif.change.manifests import Key, index
 from pytest_k8sha.whatif.replicas import Replica, Source
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.tenancy.network.rules import Rules
     from pytest_k8sha.whatif.bare_copy import UsedCopy
     from pytest_k8sha.whatif.change.pruning import Pruning

@@ -18,7 +18,8 @@ from pytest_k8sha.rules.workloads.scaling import scale_to_zero
 from pytest_k8sha.whatif.replicas import Replica
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
     from pytest_k8sha.whatif.replicas import Source
 
 

@@ -17,7 +17,7 @@ from pytest_k8sha.core.kubernetes.objects import condition, value_at
 from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.whatif.load.pods import WorkloadUsage
 
 IN_TIME = 120

@@ -13,8 +13,8 @@ from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.usage.model import Usage
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.whatif.load.nodes import NodeUsage
     from pytest_k8sha.whatif.replicas import Replica
 

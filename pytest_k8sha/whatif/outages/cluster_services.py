@@ -16,7 +16,7 @@ from pytest_k8sha.whatif.outages.model import Outage, Running, some
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.graph import DependencyMap
-    from pytest_k8sha.rules.workloads.model import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.whatif.replicas import Source
 
 _IP_ADDRESS = re.compile(r"[\d.]+|.*:.*")

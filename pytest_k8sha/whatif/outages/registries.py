@@ -22,7 +22,8 @@ from pytest_k8sha.whatif.outages.model import Outage, Running, running, some
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.graph import DependencyMap
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 # A version, a build number, a commit or a digest. A tag such as "stable" or "3" is meant to move.
 _FIXED_REFERENCE = re.compile(r"\d\.\d|\d{3}|[0-9a-f]{7}")

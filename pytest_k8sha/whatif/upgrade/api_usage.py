@@ -14,7 +14,7 @@ from pytest_k8sha.whatif.upgrade import removed_apis
 from pytest_k8sha.whatif.upgrade.versions import minor_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.whatif.upgrade.plan import Upgrade
     from pytest_k8sha.whatif.upgrade.removed_apis import Removal
 

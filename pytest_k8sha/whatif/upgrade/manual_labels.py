@@ -10,7 +10,7 @@ from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.rules.workloads.node_pools.generations import POOL_LABELS
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 class ManualLabel(NamedTuple):

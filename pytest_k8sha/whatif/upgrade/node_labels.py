@@ -18,7 +18,7 @@ from pytest_k8sha.whatif.upgrade import manual_labels, node_selectors
 from pytest_k8sha.whatif.upgrade.plan import STORAGE, WORKLOADS, Upgrade, kubelet_minor
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.whatif.upgrade.node_selectors import NodeSelector
 
 _WITH_NODE_SELECTORS = (*WORKLOADS, *STORAGE, "runtimeclasses.node.k8s.io")

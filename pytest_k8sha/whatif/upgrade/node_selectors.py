@@ -11,7 +11,7 @@ from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.rules.workloads.scheduler.node_affinity import holds
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _SELECTS_NODES = re.compile(r".*[nN]ode(Label)?Selector(s|Terms)?|peerSelector|allowedTopologies")
 _IGNORED = frozenset(

@@ -19,8 +19,8 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.whatif.upgrade.versions import minor_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 WORKLOADS = ("pods", "deployments.apps", "statefulsets.apps", "daemonsets.apps", "cronjobs.batch")
 STORAGE = ("persistentvolumes", "storageclasses.storage.k8s.io")

@@ -10,7 +10,7 @@ from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.whatif.upgrade.plan import STORAGE, WORKLOADS, Upgrade
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _REMOVED = {
     "photonPersistentDisk": 16,

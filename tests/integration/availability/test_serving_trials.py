@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core.kubernetes.objects import is_serving
 from pytest_k8sha.core.model import Run, Verdict
 from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.safety import journal
@@ -21,7 +22,7 @@ from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads.inventory import read
-from pytest_k8sha.rules.workloads.model import Inventory, Workload, is_serving
+from pytest_k8sha.rules.workloads.model import Inventory, Workload
 from pytest_k8sha.suites.availability.broken_workloads import BrokenWorkloads, failure_of
 from pytest_k8sha.suites.availability.disruptions import (
     draining,

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 import yaml
 
-from pytest_k8sha.core.kubernetes.objects import condition, value_at
+from pytest_k8sha.core.kubernetes.objects import Object, condition, value_at
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually
 from tests import detection
@@ -15,7 +15,6 @@ from tests.integration.helpers.commands import kill
 from tests.integration.helpers.federation_rig import (
     MEMBERS,
     Fleet,
-    Object,
     assert_nothing_left,
     encoded,
     kept_fleet,

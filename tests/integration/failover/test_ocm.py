@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.core.errors import ApiError
-from pytest_k8sha.core.kubernetes.objects import condition, name_of, value_at
+from pytest_k8sha.core.kubernetes.objects import Object, condition, name_of, value_at
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.multicluster.engines import take
@@ -31,7 +31,6 @@ from pytest_k8sha.systems.ocm.federation_engines import OpenClusterManagement
 from pytest_k8sha.systems.ocm.lint_rules import CLUSTER, LOST, WORK
 from tests import detection
 from tests.integration.helpers.federation_rig import (
-    Object,
     assert_nothing_left,
     judged,
     obj,

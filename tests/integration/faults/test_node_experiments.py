@@ -9,6 +9,7 @@ import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.errors import Inconclusive, UsageError
+from pytest_k8sha.core.kubernetes.objects import is_ready, is_serving
 from pytest_k8sha.core.model import Run
 from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.safety import journal
@@ -21,7 +22,6 @@ from pytest_k8sha.faults.chaos.preflight import Refused
 from pytest_k8sha.faults.chaos.spec import ExperimentSpec, order
 from pytest_k8sha.faults.probes.cluster_health import canary
 from pytest_k8sha.rules.workloads.inventory import read
-from pytest_k8sha.rules.workloads.model import is_ready, is_serving
 from tests.integration.helpers import quotas
 from tests.integration.helpers.local_clusters import make, provider_in
 

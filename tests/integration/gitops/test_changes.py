@@ -10,7 +10,13 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha.core.kubernetes.objects import condition, is_being_deleted, name_of, value_at
+from pytest_k8sha.core.kubernetes.objects import (
+    Object,
+    condition,
+    is_being_deleted,
+    name_of,
+    value_at,
+)
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
@@ -18,7 +24,7 @@ from pytest_k8sha.reports import load
 from pytest_k8sha.reports.model import Result
 from pytest_k8sha.whatif.change.manifests import Key
 from tests.integration.gitops.helpers.rig import ARGO, TIMEOUT, ArgoCD, Flux, Tool, installed
-from tests.integration.helpers.federation_rig import Object, obj, open_crd
+from tests.integration.helpers.federation_rig import obj, open_crd
 from tests.third_party import program
 
 SYNC, HOOK, FLUX = (

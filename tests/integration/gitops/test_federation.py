@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha.core.kubernetes.objects import condition, name_of, value_at
+from pytest_k8sha.core.kubernetes.objects import Object, condition, name_of, value_at
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.multicluster.engines import known, take
@@ -36,7 +36,6 @@ from tests.integration.gitops.helpers.rig import (
 from tests.integration.helpers.commands import ROOT
 from tests.integration.helpers.federation_rig import (
     MEMBERS,
-    Object,
     assert_nothing_left,
     judged,
     obj,

@@ -25,7 +25,7 @@ from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.provisioner import ClusterProvisioner
 from pytest_k8sha.clusters.spec import from_file
 from pytest_k8sha.core.errors import K8shaError
-from pytest_k8sha.core.kubernetes.objects import condition, name_of
+from pytest_k8sha.core.kubernetes.objects import Object, condition, name_of
 from pytest_k8sha.core.model import Run
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import Settings
@@ -36,8 +36,6 @@ from pytest_k8sha.reports.model import Result
 from pytest_k8sha.rules.judge import Judge
 from tests.integration.helpers.commands import Home
 from tests.third_party import data, program
-
-Object = dict[str, Any]
 
 MEMBERS = ("east", "west")
 HUB_CONTROLLERS = "controllers=namespace,garbagecollector,serviceaccount,serviceaccount-token,root-ca-cert-publisher"

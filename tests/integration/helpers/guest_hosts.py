@@ -14,6 +14,7 @@ import yaml
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.plugin.fixture_support import inline_checks
 from pytest_k8sha.reports import load
@@ -25,8 +26,6 @@ from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.rules.tenancy.guests.model import Guest
 from pytest_k8sha.rules.tenancy.models.registry import Models
 from tests.integration.helpers.commands import Home
-
-Object = dict[str, Any]
 
 
 @dataclass

@@ -9,10 +9,10 @@ from typing import Any
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.core.kubernetes.objects import is_serving
 from pytest_k8sha.core.model import Run, nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.cluster_health import canary
-from pytest_k8sha.rules.workloads.model import is_serving
 from pytest_k8sha.systems.chaos_mesh import embedded_experiments, install
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import GROUP
 from pytest_k8sha.systems.chaos_mesh.leftovers import CHILDREN

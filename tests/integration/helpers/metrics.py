@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.kube.resources import Object
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.kubernetes.objects import Object
 
 API_VERSION = "metrics.k8s.io/v1beta1"
 

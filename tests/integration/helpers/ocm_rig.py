@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha.clusters.providers.local.certs import Authority, write
-from pytest_k8sha.core.kubernetes.objects import condition, name_of
+from pytest_k8sha.core.kubernetes.objects import Object, condition, name_of
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.multicluster.engines import take
@@ -19,7 +19,6 @@ from tests.integration.helpers import federation_rig
 from tests.integration.helpers.federation_rig import (
     MEMBERS,
     Fleet,
-    Object,
     encoded,
     free_port,
     obj,

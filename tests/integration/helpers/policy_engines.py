@@ -10,7 +10,6 @@ import socket
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any
 
 import psutil
 import pytest
@@ -18,11 +17,10 @@ import yaml
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.certs import Authority, write
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.runtime import descriptors, processes
 from pytest_k8sha.rules.tenancy.admission_rules import API
 from tests.boundary.sitecustomize import is_inside
-
-Object = dict[str, Any]
 
 ROOT = Path(__file__).parents[3]
 CANNOT = 75

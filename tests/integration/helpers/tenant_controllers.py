@@ -12,8 +12,7 @@ from typing import Any
 
 from fixtures.examples.tenant_controller import CLASS, RBAC, Controller, connect
 from pytest_k8sha.core import clock
-
-Object = dict[str, Any]
+from pytest_k8sha.core.kubernetes.objects import Object
 
 
 class IgnoresIsolation(Controller):

@@ -22,6 +22,7 @@ from pytest_k8sha.clusters.providers.local.certs import Authority, write
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.clusters.spec import TenantOrder
 from pytest_k8sha.core import yaml_io
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import Run, nonce
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
@@ -38,8 +39,6 @@ from tests import detection
 from tests.conftest import KeptCluster, kept
 from tests.integration.helpers.commands import Home
 from tests.third_party import data
-
-Object = dict[str, Any]
 
 MODELS = Models()
 PORT = 9443

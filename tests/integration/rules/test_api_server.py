@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.kubernetes.quota_scopes import PodTraits
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.denial import LIMITS, POD_SECURITY, POLICY, QUOTA
@@ -22,7 +23,6 @@ from tests.integration.rules.helpers.control_plane import (
     CONTAINER,
     DEADLINE,
     ControlPlane,
-    Object,
     each,
     manifest,
     pod_of,

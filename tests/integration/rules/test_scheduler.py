@@ -5,15 +5,10 @@ from __future__ import annotations
 from functools import partial
 from random import Random
 
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
 from pytest_k8sha.rules.workloads.pod_placement import spread
-from tests.integration.rules.helpers.control_plane import (
-    ControlPlane,
-    Object,
-    manifest,
-    pod_of,
-    workload,
-)
+from tests.integration.rules.helpers.control_plane import ControlPlane, manifest, pod_of, workload
 
 EFFECTS = ["NoSchedule", "NoExecute", "PreferNoSchedule"]
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"

@@ -10,6 +10,7 @@ from typing import Any
 from pytest_k8sha.core.clock import Deadline
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.preflight import pod_risks
 from pytest_k8sha.rules.workloads import references
@@ -21,7 +22,6 @@ from tests.integration.rules.helpers.control_plane import (
     CONTAINER,
     DEADLINE,
     ControlPlane,
-    Object,
     each,
     manifest,
     pod_of,

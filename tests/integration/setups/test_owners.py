@@ -12,17 +12,17 @@ import pytest
 from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import Object, is_ready
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports.model import Result
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads import inventory, operators, references
-from pytest_k8sha.rules.workloads.model import HOST, ZONE, is_ready
+from pytest_k8sha.rules.workloads.model import HOST, ZONE
 from pytest_k8sha.rules.workloads.pod_placement import spread
 from pytest_k8sha.suites.availability.broken_workloads import BrokenWorkloads
 from tests.integration.setups.helpers.lab import Lab
 
-Object = dict[str, Any]
 Results = dict[str, Result]
 
 CHECKS = [

@@ -11,6 +11,7 @@ import pytest
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.objects import Object, is_serving
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.continuity import drill_record
@@ -24,11 +25,10 @@ from pytest_k8sha.faults.service_tests.faults import WorkloadFaults
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy.resource_usage.quota_remedies import QuotaRemedies
 from pytest_k8sha.rules.workloads import inventory
-from pytest_k8sha.rules.workloads.model import HOST, ZONE, is_serving
+from pytest_k8sha.rules.workloads.model import HOST, ZONE
 from pytest_k8sha.suites.availability.disruptions import draining
 from tests.integration.setups.helpers.lab import Lab
 
-Object = dict[str, Any]
 SELECTOR = {"matchLabels": {"app": "web"}}
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 

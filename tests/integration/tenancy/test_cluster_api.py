@@ -20,7 +20,7 @@ import yaml
 
 from pytest_k8sha.clusters.providers.local.certs import Authority, write
 from pytest_k8sha.core.errors import ApiError
-from pytest_k8sha.core.kubernetes.objects import condition, name_of
+from pytest_k8sha.core.kubernetes.objects import Object, condition, name_of
 from pytest_k8sha.core.kubernetes.patches import merge
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
@@ -29,7 +29,7 @@ from pytest_k8sha.rules.tenancy.guests.access import Access
 from pytest_k8sha.systems.cluster_api import SYSTEM
 from tests import detection
 from tests.conftest import kept
-from tests.integration.helpers.guest_hosts import Host, Object, linted, problems
+from tests.integration.helpers.guest_hosts import Host, linted, problems
 from tests.integration.helpers.tenant_operators import control_plane, loopback_only
 from tests.third_party import documents, program
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Iterator
-from typing import Any
 
 import pytest
 
 from fixtures.examples.tenant_controller import CLASS, RBAC, Controller, connect
 from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.plugin.fixture_support import inline_checks
 from pytest_k8sha.rules import mutants
@@ -21,8 +21,6 @@ from pytest_k8sha.systems.tenant_crd import SYSTEM
 from tests import detection
 from tests.integration.helpers.statuses import kept
 from tests.integration.helpers.tenant_operators import Rig, control_plane
-
-Object = dict[str, Any]
 
 TEMPLATE = SYSTEM.fixtures / "tenant"
 MUTANTS = list(mutants.of_system(SYSTEM).values())

@@ -15,6 +15,7 @@ from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.clusters.providers.context import ContextProvider
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import Impact, Run, nonce
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
@@ -22,7 +23,7 @@ from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.tenancy.guests.access import Access
 from pytest_k8sha.systems.kcp import SYSTEM
 from tests import detection
-from tests.integration.helpers.guest_hosts import Host, Object, linted, problems
+from tests.integration.helpers.guest_hosts import Host, linted, problems
 from tests.integration.helpers.tenant_operators import loopback_only
 from tests.third_party import program
 

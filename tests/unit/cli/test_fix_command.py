@@ -15,13 +15,13 @@ import yaml
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.combined_fix import by_workload
 from pytest_k8sha.core.fix import Change, Fix
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.redact import MASK
 from pytest_k8sha.reports.fixes.fix_text import as_kustomize
 from tests.unit.cli.test_problem_commands import failure, finding, k8sha, write
 from tests.unit.clusters.kube.test_changes import HELM, KUSTOMIZATION, RELEASE, TRACKING
 
-Object = dict[str, Any]
 KUBECTL = """#!/bin/sh
 case "$*" in *kube-system*) printf uid-east; exit ;; esac
 printf '%s\\n' "$*" >> calls

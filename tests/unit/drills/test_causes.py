@@ -10,6 +10,7 @@ from typing import Any, cast
 import pytest
 
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.safety.redact import Redactor
 from pytest_k8sha.disaster_recovery.continuity.drill_record import Cause, Diagnosis
@@ -27,7 +28,6 @@ from pytest_k8sha.faults.probes.outage import Fault
 from pytest_k8sha.faults.probes.sample import Outcome, Sample
 from tests.unit.disaster_recovery.databases.fakes import Member, World, primary, replica
 
-Object = dict[str, Any]
 NOW = datetime(2026, 3, 10, 9, tzinfo=UTC)
 LABELS = {"app": "web"}
 WEB: Object = {

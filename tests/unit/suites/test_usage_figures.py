@@ -13,6 +13,7 @@ from pytest_k8sha.clusters.spec import from_options
 from pytest_k8sha.clusters.usage import control_plane, metrics_api, model, stored
 from pytest_k8sha.clusters.usage.model import Amount, ControlPlaneUsage, Peaks, Usage
 from pytest_k8sha.core.errors import ApiError, TransportError, UsageError
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.address_ranges import manifest_reader
 from pytest_k8sha.rules.judge import Judge
@@ -21,7 +22,6 @@ from pytest_k8sha.rules.usage.history import UsageHistory
 from pytest_k8sha.suites.availability.usage import checks
 from pytest_k8sha.suites.availability.usage.scope import Scope
 
-Object = dict[str, Any]
 GI = 2**30
 LIMITS = {"resources": {"limits": {"cpu": "1", "memory": "1Gi"}}, "ports": [{"containerPort": 80}]}
 POOL = {"eks.amazonaws.com/nodegroup": "main"}

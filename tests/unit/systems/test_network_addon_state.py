@@ -12,6 +12,7 @@ import pytest
 from pytest_k8sha.clusters.fleet import Fleet
 from pytest_k8sha.clusters.kube.streaming.execute import Executed
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
 from pytest_k8sha.rules.address_ranges import manifest_reader, memberships_of, ranges_of
@@ -27,7 +28,6 @@ from pytest_k8sha.systems.cilium.network_components import holder_among
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-Object = dict[str, Any]
 NOW, OLD, NEW = datetime(2026, 1, 1, 1, tzinfo=UTC), "2026-01-01T00:00:00Z", "2026-01-01T00:59:30Z"
 
 

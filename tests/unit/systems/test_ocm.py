@@ -9,6 +9,7 @@ from unittest.mock import MagicMock
 
 import pytest
 
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.multicluster.propagation import Arrival
 from pytest_k8sha.faults.probes.interval import Interval
@@ -18,8 +19,6 @@ from pytest_k8sha.systems.ocm.checks import check_status
 from pytest_k8sha.systems.ocm.federation_engines import OpenClusterManagement
 from pytest_k8sha.systems.ocm.lint_rules import CLUSTER, WORK
 from tests import detection
-
-Object = dict[str, Any]
 
 
 def conditions(**statuses: bool) -> Object:

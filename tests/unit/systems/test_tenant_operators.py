@@ -14,6 +14,7 @@ from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.changes import managed_by
 from pytest_k8sha.clusters.spec import TenantOrder
 from pytest_k8sha.core.errors import FileProblems
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.registry import System
 from pytest_k8sha.rules.denial import attribute_message
 from pytest_k8sha.rules.lint.linter import lint
@@ -26,8 +27,6 @@ from pytest_k8sha.systems import capsule, hnc, polaris, rancher, tenant_crd
 from pytest_k8sha.systems.capsule.namespace_managers import guards_namespaces
 from pytest_k8sha.systems.hnc import checks as hnc_checks
 from pytest_k8sha.systems.rancher import checks as rancher_checks
-
-Object = dict[str, Any]
 
 CAPSULE, HNC, POLARIS, RANCHER, CRD = (
     m.SYSTEM for m in (capsule, hnc, polaris, rancher, tenant_crd)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from typing import Any
 
 import pytest
 
@@ -14,7 +13,6 @@ from tests.integration.whatif.helpers import comparison, random_setups, real_fau
 from tests.integration.whatif.helpers import source_objects as build
 from tests.unit.workload_sample import budget, nodes, pods, workload
 
-Object = dict[str, Any]
 SETUPS = [random_setups.generate(seed) for seed in range(200)]
 
 

@@ -10,7 +10,7 @@ from pytest_k8sha.core.safety.guard import Guard
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 class _UnmaskedGuard(Guard):

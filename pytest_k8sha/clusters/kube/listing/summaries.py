@@ -6,12 +6,10 @@ type. Its messages are not redacted.
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from pytest_k8sha.clusters.kube.listing.status_fields import status_fields
-from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, value_at
-
-Object = dict[str, Any]
+from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, labels_of, value_at
 
 PHASES = ("phase", "state", "health", "status")
 """The fields of a status in which controllers put one word."""

@@ -21,7 +21,7 @@ from pytest_k8sha.core.kubernetes.objects import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _ABSENT_OWNER = "notcopied"
 """A suffix of the API version in an owner reference. The garbage collector keeps an object whose owner it cannot look

@@ -10,8 +10,8 @@ from pytest_k8sha.clusters.providers.twin.controllers import WORKLOADS
 from pytest_k8sha.core.kubernetes.objects import group_of, value_at
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 def adapted(snapshot: ClusterSnapshot) -> ClusterSnapshot:

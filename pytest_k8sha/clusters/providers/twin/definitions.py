@@ -12,7 +12,7 @@ from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot, annot
 from pytest_k8sha.core.kubernetes.objects import group_of, name_of, value_at
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 HAD_WEBHOOK = "k8sha.dev/had-conversion-webhook"
 _ANY = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}

@@ -39,9 +39,9 @@ from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.base import ClusterState
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _LEASES = "leases.coordination.k8s.io"
 

@@ -14,7 +14,7 @@ from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.kubernetes.objects import annotations_of, name_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 NAMESPACE = "kube-system"
 ANNOTATION = ANNOTATION_COPY_OF

@@ -13,7 +13,7 @@ from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot, annot
 from pytest_k8sha.core.kubernetes.objects import annotations_of, group_of, name_of, value_at
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 POLICIES = "validatingadmissionpolicies.admissionregistration.k8s.io"
 BINDINGS = "validatingadmissionpolicybindings.admissionregistration.k8s.io"

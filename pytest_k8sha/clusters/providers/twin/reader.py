@@ -35,7 +35,7 @@ from pytest_k8sha.core.runtime import garbage_collection
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _UNCACHED = ("secrets", "configmaps", DEFINITIONS)
 _FIRST = (

@@ -40,11 +40,11 @@ from enum import Enum, auto
 from functools import lru_cache
 from typing import Any
 
-from pytest_k8sha.clusters.kube.resources import PAGE, Object
+from pytest_k8sha.clusters.kube.resources import PAGE
 from pytest_k8sha.clusters.providers.twin import placeholders
 from pytest_k8sha.clusters.providers.twin.placeholders import placeholder
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
-from pytest_k8sha.core.kubernetes.objects import group_of, value_at
+from pytest_k8sha.core.kubernetes.objects import Object, group_of, value_at
 from pytest_k8sha.core.safety.free_text import HARMLESS, SENSITIVE, redact_text
 from pytest_k8sha.core.safety.redact import is_credential
 

@@ -14,8 +14,8 @@ from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, owner_of, v
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 def reencoded(snapshot: ClusterSnapshot, client: Client) -> Iterator[Object]:

@@ -9,7 +9,7 @@ from pytest_k8sha.clusters.usage.model import NOT_RECORDED, Usage
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.graph import DependencyMap
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 CONNECTION_REMEDY = (
     "check the connection to the API server and its health, and copy the cluster again"

@@ -7,13 +7,13 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
-from typing import Annotated, Any, BinaryIO, NoReturn
+from typing import TYPE_CHECKING, Annotated, Any, BinaryIO, NoReturn
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from pytest_k8sha.clusters.dependencies.graph import DependencyMap
 from pytest_k8sha.clusters.kube.listing.list_cache import Compactor
-from pytest_k8sha.clusters.kube.resources import PAGE, Object
+from pytest_k8sha.clusters.kube.resources import PAGE
 from pytest_k8sha.clusters.providers.twin import definitions, object_validation, policies
 from pytest_k8sha.clusters.providers.twin.redaction import redact_all
 from pytest_k8sha.clusters.providers.twin.resources import MAX_OBJECT_BYTES, REQUIRED
@@ -24,6 +24,9 @@ from pytest_k8sha.core import files
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.core.runtime import garbage_collection
 from pytest_k8sha.core.text import one_line
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 FORMAT = "k8sha-snapshot"
 FORMAT_VERSION = 1

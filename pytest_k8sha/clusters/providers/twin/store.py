@@ -17,7 +17,7 @@ from pytest_k8sha.core.kubernetes.names import is_path_segment as is_path_segmen
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.etcd import Etcd
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 # The resources whose etcd keys do not begin with their plural.
 _PREFIXES = {

@@ -11,8 +11,8 @@ from pytest_k8sha.clusters.providers.twin.resources import API_SERVICES
 from pytest_k8sha.core.kubernetes.objects import condition, is_being_deleted, value_at
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _LIMIT = 10
 """The number of objects of each kind. They are stored in an annotation, whose size is limited."""

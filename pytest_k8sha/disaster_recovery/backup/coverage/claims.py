@@ -25,7 +25,7 @@ from pytest_k8sha.rules.workloads.state import is_cache, program_of
 from pytest_k8sha.rules.workloads.workload import long_running, ports_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
     from pytest_k8sha.rules.workloads.model import Inventory, Workload
 

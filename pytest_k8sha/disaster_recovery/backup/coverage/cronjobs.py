@@ -15,7 +15,7 @@ from pytest_k8sha.disaster_recovery.backup.coverage.tools import BackupTool, Cov
 from pytest_k8sha.rules.workloads.state import program_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
     from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
 

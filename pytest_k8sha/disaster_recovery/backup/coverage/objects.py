@@ -15,7 +15,7 @@ from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.discovery import Kind
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 REDACTED = "are redacted in this copy; check the cluster itself, or take a new snapshot"
 """Ends the reason why settings with a placeholder cannot be judged."""

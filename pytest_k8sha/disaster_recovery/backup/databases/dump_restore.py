@@ -17,7 +17,7 @@ from pytest_k8sha.disaster_recovery.databases.operators import Database
 if TYPE_CHECKING:
     from contextlib import AbstractContextManager
 
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
     from pytest_k8sha.disaster_recovery.databases.engine import Server
 

@@ -10,7 +10,7 @@ from pytest_k8sha.core.kubernetes.objects import controller
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 CLOCK_SKEW = 5.0
 """Seconds by which the clocks of a cluster's machines may differ."""

@@ -14,7 +14,7 @@ from pytest_k8sha.disaster_recovery.databases.engine import Server
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import (
         DumpScripts,
         ScratchServer,

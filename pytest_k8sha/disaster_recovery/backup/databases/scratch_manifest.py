@@ -11,7 +11,7 @@ from pytest_k8sha.disaster_recovery.backup.helper_pod import HOME
 from pytest_k8sha.rules.workloads.admission.injectors import SIDECAR_INJECTORS
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
 
 SERVER = "server"

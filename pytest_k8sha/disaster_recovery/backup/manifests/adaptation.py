@@ -17,7 +17,7 @@ from pytest_k8sha.disaster_recovery.backup.manifests import tokens
 from pytest_k8sha.disaster_recovery.backup.outcome.state import CLAIM, VOLUME, volume_key
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 
 _NEVER = {"name": "k8sha.dev/test-restore", "expression": "false"}

@@ -16,7 +16,7 @@ from pydantic import AwareDatetime, BaseModel, Field, ValidationError
 from pytest_k8sha import __version__
 from pytest_k8sha.clusters.kube import manifests, normalize
 from pytest_k8sha.clusters.kube.normalize import group_of
-from pytest_k8sha.clusters.kube.resources import Object, Resource
+from pytest_k8sha.clusters.kube.resources import Resource
 from pytest_k8sha.core import limits
 from pytest_k8sha.core.errors import (
     ApiError,
@@ -26,7 +26,13 @@ from pytest_k8sha.core.errors import (
     NotEvaluated,
     UsageError,
 )
-from pytest_k8sha.core.kubernetes.objects import condition, controller, is_being_deleted, value_at
+from pytest_k8sha.core.kubernetes.objects import (
+    Object,
+    condition,
+    controller,
+    is_being_deleted,
+    value_at,
+)
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.disaster_recovery.backup.manifests import archive, tokens

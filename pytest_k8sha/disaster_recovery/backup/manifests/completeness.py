@@ -12,7 +12,7 @@ from pytest_k8sha.clusters.kube import normalize
 from pytest_k8sha.core.text import listed
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
     from pytest_k8sha.rules.judge import Judge
 

@@ -24,7 +24,7 @@ from pytest_k8sha.disaster_recovery.backup.manifests.backup import AT_ONCE, Back
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 FIELD_MANAGER = "pytest-k8sha-restore"

@@ -10,7 +10,7 @@ from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.disaster_recovery.backup.outcome import state
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 def of_namespace(

@@ -10,7 +10,7 @@ from pytest_k8sha.clusters.kube import normalize
 from pytest_k8sha.core.kubernetes.objects import annotations_of, name_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 def is_generated(secret: str, account: str) -> bool:

@@ -20,8 +20,8 @@ from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.core.clock import Deadline
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.backup.namespaces.content import NamespaceContent
     from pytest_k8sha.disaster_recovery.backup.volumes.node_access import NodeAccess
 

@@ -21,8 +21,8 @@ if TYPE_CHECKING:
     from contextlib import ExitStack
 
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.core.clock import Deadline
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.backup.namespaces.content import NamespaceContent
     from pytest_k8sha.disaster_recovery.backup.namespaces.method import SavedNamespace
 

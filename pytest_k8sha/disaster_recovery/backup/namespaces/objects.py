@@ -14,7 +14,7 @@ from pytest_k8sha.disaster_recovery.backup.namespaces.method import RestoreFaile
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks

@@ -12,7 +12,7 @@ from pytest_k8sha.rules import denial
 from pytest_k8sha.rules.workloads.restarts.admission import reads_user
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 
 _METADATA = frozenset(

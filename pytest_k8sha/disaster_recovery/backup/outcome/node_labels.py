@@ -11,7 +11,7 @@ from pytest_k8sha.rules.workloads.scheduler.spread_terms import required_affinit
 from pytest_k8sha.rules.workloads.scheduler.volumes import affinity_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 Requirements = Sequence[Mapping[str, Any]]
 

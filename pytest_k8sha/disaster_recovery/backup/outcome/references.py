@@ -13,7 +13,7 @@ from pytest_k8sha.disaster_recovery.backup.outcome.state import CLAIM
 from pytest_k8sha.rules.workloads.pod_specs.pod_references import Reference, references
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.backup.outcome.verdicts import RestoreTarget
 
 KINDS = frozenset(

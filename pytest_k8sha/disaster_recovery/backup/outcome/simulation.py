@@ -33,7 +33,7 @@ from pytest_k8sha.rules.workloads.scheduler.node_affinity import NODE_NAME
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 DRIVER = "simulated.k8sha.dev"
 """The CSI driver of a simulated volume."""

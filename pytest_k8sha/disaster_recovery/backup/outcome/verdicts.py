@@ -33,7 +33,7 @@ from pytest_k8sha.rules.workloads.pod_specs.pod_references import references
 from pytest_k8sha.rules.workloads.workload import ports_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _REMEDIES = {
     "claim-lost": "restore the claim together with its PersistentVolume",

@@ -22,7 +22,7 @@ from pytest_k8sha.disaster_recovery.backup.outcome.verdicts import (
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 
 _BLOCKED_TIMEOUT = 30.0

@@ -15,8 +15,8 @@ from pytest_k8sha.disaster_recovery.backup.volumes.node_access import node_acces
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.kube.streaming.execute import Executed
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.runtime.processes import Completed
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks

@@ -28,7 +28,7 @@ from pytest_k8sha.faults.chaos.effects.meters import (
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.faults.chaos.engine import Observation
 
 

@@ -13,8 +13,8 @@ from pytest_k8sha.faults.chaos.effects.meters import name_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.base import Address
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _PYTHON = "import socket, sys; socket.create_connection((sys.argv[1], int(sys.argv[2])), 2)"
 PROGRAMS = (

@@ -8,26 +8,27 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.kubernetes.objects import condition, container_statuses, value_at
+from pytest_k8sha.core.kubernetes.objects import (
+    condition,
+    container_statuses,
+    controller,
+    is_ready,
+    is_serving,
+    is_terminated,
+    value_at,
+)
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.faults.chaos import preflight
 from pytest_k8sha.faults.chaos.effects.meters import name_of
 from pytest_k8sha.rules.workloads import operators
 from pytest_k8sha.rules.workloads.disruptions.budgets import bound, desired_healthy
-from pytest_k8sha.rules.workloads.model import (
-    age,
-    budget_selects,
-    controller,
-    is_ready,
-    is_serving,
-    is_terminated,
-)
+from pytest_k8sha.rules.workloads.model import age, budget_selects
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.errors import ApiError
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.faults.chaos.engine import Target
-    from pytest_k8sha.rules.workloads.model import Object
 
 STABLE = 3.0
 """Seconds for which a budget and its pods must stay unchanged, so that controllers have had time to react."""

@@ -9,7 +9,7 @@ from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.clusters.cleanup.undo import Undo
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, RequestError, UsageError
-from pytest_k8sha.core.kubernetes.objects import controller, labels_of, name_of
+from pytest_k8sha.core.kubernetes.objects import controller, is_ready, labels_of, name_of
 from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.faults.chaos import preflight
 from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Plan, Target
@@ -22,11 +22,11 @@ from pytest_k8sha.faults.chaos.engines.partition import api_endpoints, provider_
 from pytest_k8sha.faults.chaos.engines.pods import evict
 from pytest_k8sha.faults.chaos.spec import ExperimentSpec, Nodes, order
 from pytest_k8sha.rules.workloads.cluster_nodes import node_roles
-from pytest_k8sha.rules.workloads.model import CONTROL_PLANE, ZONE, is_ready
+from pytest_k8sha.rules.workloads.model import CONTROL_PLANE, ZONE
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 MERGE = "application/merge-patch+json"

@@ -29,7 +29,7 @@ from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.faults.chaos.spec import ExperimentSpec, OtherSide
 
 CAPABILITY = "faults:partitions"

@@ -6,23 +6,22 @@ The pod's controller or the kubelet restores what was removed. Only a frozen con
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import ApiError, Inconclusive, UsageError
-from pytest_k8sha.core.kubernetes.objects import container_statuses, labels_of
+from pytest_k8sha.core.kubernetes.objects import Object, container_statuses, is_serving, labels_of
 from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.faults.chaos import preflight
 from pytest_k8sha.faults.chaos.engine import Candidates, ContainerKiller, Observation, Plan, Target
-from pytest_k8sha.rules.workloads.model import Workload, is_serving
+from pytest_k8sha.rules.workloads.model import Workload
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.faults.chaos.spec import ExperimentSpec, Pods
 
-Object = dict[str, Any]
 
 KINDS = ("Deployment", "StatefulSet")
 """The workload kinds whose replicas must all be ready before and after a fault."""

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Collection, Container, Iterable
 from dataclasses import dataclass
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads.cluster_nodes import node_roles
-from pytest_k8sha.rules.workloads.model import ZONE, Inventory, Object
+from pytest_k8sha.rules.workloads.model import ZONE, Inventory
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 @dataclass(frozen=True)

@@ -12,15 +12,15 @@ from typing import TYPE_CHECKING, Any, Self
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import RequestError
-from pytest_k8sha.core.kubernetes.objects import labels_of, restart_count, value_at
+from pytest_k8sha.core.kubernetes.objects import is_ready, labels_of, restart_count, value_at
 from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.faults.probes.cluster_health.transition import ObservedTransition
 from pytest_k8sha.faults.probes.polling import Poller
-from pytest_k8sha.rules.workloads.model import Workload, is_ready
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.workloads.model import Workload
 
 POLL_INTERVAL = 0.2
 """Seconds between the starts of two polls."""

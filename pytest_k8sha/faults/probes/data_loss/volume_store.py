@@ -25,7 +25,7 @@ from pytest_k8sha.rules.tenancy.network.probing.probe_pods import (
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 START_TIMEOUT = 180.0
 SIZE = "1Gi"

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.simulated_nodes import is_simulated
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import is_ready, value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.lint.containers import memory
@@ -17,12 +18,12 @@ from pytest_k8sha.rules.lint.engine.finding import severity_of, source_of
 from pytest_k8sha.rules.lint.rule_runner import mistakes_of
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.inventory import is_judged
-from pytest_k8sha.rules.workloads.objects import is_ready, value_at
 from pytest_k8sha.rules.workloads.results import require, uncertain
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.model import Inventory, Object
+    from pytest_k8sha.rules.workloads.model import Inventory
 
 RULE = "the pod template has none of the errors that k8sha lint reports for scripts and servers"
 

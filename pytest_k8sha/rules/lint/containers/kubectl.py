@@ -12,9 +12,9 @@ from pytest_k8sha.rules.lint.for_systems import mistakes
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.lint.containers.pods import Container, Pod, Script
     from pytest_k8sha.rules.lint.containers.shell import Command
-    from pytest_k8sha.rules.workloads.objects import Object
 
 CLEANUP = Rule(
     "LNT-013",

@@ -15,8 +15,8 @@ from pytest_k8sha.rules.lint.containers.shell import SHELLS
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.lint.containers.shell import Command
-    from pytest_k8sha.rules.workloads.objects import Object
 
 TEMPLATES = {
     ("", "Pod"): (),

@@ -15,8 +15,8 @@ from pytest_k8sha.rules.lint.engine.documents import UNREADABLE
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, LintFinding, Rule, moved, source_of
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.lint.sources.files import Text
-    from pytest_k8sha.rules.workloads.objects import Object
 
 # Matches a value that starts with an expression of a template engine, as in "url: {{ .Values.url }}".
 _TEMPLATE = re.compile(r"[:-] +\{\{")

@@ -16,9 +16,9 @@ from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.lint.declarations import ObjectRules
-    from pytest_k8sha.rules.workloads.objects import Object
 
 NOT_CONFINED = Rule(
     "LNT-091",

@@ -13,9 +13,9 @@ from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, by_kind, combined, 
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.lint.containers.pods import Container, Scope
     from pytest_k8sha.rules.lint.declarations import Declaration, Source
-    from pytest_k8sha.rules.workloads.objects import Object
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -15,7 +15,7 @@ from pytest_k8sha.rules.lint.sources import skipped
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _SEPARATOR = re.compile(r"^(?=---[ \t]*\r?$)", re.MULTILINE)
 _TEMPLATE = re.compile(r"\{\{|\{%|<%|%\{ *(?:if|for) ")

@@ -11,8 +11,8 @@ from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.lint.containers.pods import Scope
-    from pytest_k8sha.rules.workloads.objects import Object
 
 CUTS_OFF_SYSTEM = Rule(
     "LNT-119",

@@ -26,11 +26,11 @@ from pytest_k8sha.rules.workloads.objects import subject
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.errors import FileProblem
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
     from pytest_k8sha.rules.lint.sources.manifest import Manifest
     from pytest_k8sha.rules.tenancy.network.endpoints import Pod
     from pytest_k8sha.rules.tenancy.permissions.rbac_public import Grant
-    from pytest_k8sha.rules.workloads.model import Object
 
 NETWORKING = "networking.k8s.io"
 ADMISSION = "admissionregistration.k8s.io"

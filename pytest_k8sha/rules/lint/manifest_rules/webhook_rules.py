@@ -11,8 +11,9 @@ from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.workloads.manifests import Manifests
-    from pytest_k8sha.rules.workloads.model import Inventory, Object
+    from pytest_k8sha.rules.workloads.model import Inventory
 
 _KINDS = ("ValidatingWebhookConfiguration", "MutatingWebhookConfiguration")
 _CODES = frozenset(

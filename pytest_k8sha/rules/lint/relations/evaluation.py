@@ -34,10 +34,10 @@ from pytest_k8sha.rules.lint.sources.variables import PLACEHOLDER
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
     from pytest_k8sha.rules.lint.relations.schema import Declared
     from pytest_k8sha.rules.lint.sources.manifest import Manifest
-    from pytest_k8sha.rules.workloads.objects import Object
 
 UNRESOLVED = Rule(
     "LNT-115",

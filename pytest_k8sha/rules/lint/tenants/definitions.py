@@ -16,10 +16,10 @@ from pytest_k8sha.rules.lint.validation import CODES
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
     from pytest_k8sha.rules.lint.sources.manifest import Manifest
-    from pytest_k8sha.rules.workloads.objects import Object
 
 SCHEMA = Rule(
     "LNT-084",

@@ -25,10 +25,10 @@ from pytest_k8sha.rules.workloads.workload import Workload
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.lint.containers.pods import Pod, Scope
     from pytest_k8sha.rules.lint.sources.manifest import Manifest
     from pytest_k8sha.rules.lint.whole_set import WholeSet
-    from pytest_k8sha.rules.workloads.objects import Object
 
 NOT_ENFORCED = Rule(
     "LNT-080",

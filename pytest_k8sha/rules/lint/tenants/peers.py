@@ -14,10 +14,10 @@ from pytest_k8sha.rules.workloads.workload import Workload, long_running
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
     from pytest_k8sha.rules.lint.whole_set import WholeSet
-    from pytest_k8sha.rules.workloads.objects import Object
 
 PEERS = Rule(
     "LNT-081",

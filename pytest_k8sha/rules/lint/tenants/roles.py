@@ -20,8 +20,8 @@ from pytest_k8sha.rules.tenancy.permissions.rbac_rules import GROUP as RBAC
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.lint.containers.pods import Scope
-    from pytest_k8sha.rules.workloads.objects import Object
 
 EMPTY_RULE = Rule(
     "LNT-083",

@@ -26,6 +26,7 @@ from pytest_k8sha.rules.workloads.namespaces import is_add_on, is_system
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 OWNER_WORDS = ("tenant", "customer", "client", "team", "squad", "owner", "department")
@@ -38,8 +39,6 @@ BY_NAME, BY_ROLES = "by its name", "by the cluster-wide roles of its workloads"
 """The reasons for an add-on's namespace. They are guesses that a person should review."""
 UNUSED = "it has no workloads"
 """The reason why ``default`` is no tenant. That does not make its objects the platform's."""
-
-Object = dict[str, Any]
 
 
 @dataclass(frozen=True)

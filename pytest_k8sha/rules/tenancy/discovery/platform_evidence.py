@@ -8,12 +8,11 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import K8shaError
-from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.objects import Object, labels_of, name_of, value_at
 from pytest_k8sha.rules.tenancy.discovery import bound_personas
 from pytest_k8sha.rules.tenancy.discovery.namespace_owners import (
     PROGRAM,
     Evidence,
-    Object,
     platform_namespaces,
 )
 from pytest_k8sha.rules.tenancy.permissions.rbac_rules import API_VERSION, FOR_USERS, subject_name

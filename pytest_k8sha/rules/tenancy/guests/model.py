@@ -22,7 +22,8 @@ from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object, Resource
+    from pytest_k8sha.clusters.kube.resources import Resource
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 class GuestOptions(BaseModel):

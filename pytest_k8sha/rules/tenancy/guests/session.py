@@ -17,7 +17,7 @@ from pytest_k8sha.rules.tenancy.guests.model import Guest
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.tenancy.guests.access import Access
 
 ACCOUNT_TIMEOUT = 120.0

@@ -31,7 +31,8 @@ if TYPE_CHECKING:
     from fractions import Fraction
 
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object, Resource
+    from pytest_k8sha.clusters.kube.resources import Resource
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 GROUP = "multitenancy.example.com"

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.kubernetes.objects import value_at
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 RESOURCES = {
     "cpu": "requests.cpu",

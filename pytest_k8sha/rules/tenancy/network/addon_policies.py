@@ -15,7 +15,8 @@ from pytest_k8sha.rules.tenancy.network.enforcers import Mesh, NetworkPlugin
 from pytest_k8sha.rules.tenancy.network.pod_facts import PodFacts, is_within
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView, Object
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView
     from pytest_k8sha.rules.tenancy.network.endpoints import Pod
     from pytest_k8sha.rules.tenancy.network.reachability import Workload
 

@@ -35,7 +35,7 @@ from pytest_k8sha.rules.tenancy.network.rules import IP_BLOCK, Rules
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.tenancy.network.cluster_view import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.tenancy.network.policy import IPBlock, Selector
     from pytest_k8sha.rules.tenancy.network.unevaluated import Unevaluated
     from pytest_k8sha.rules.tenancy.tenant import Tenant

@@ -18,7 +18,7 @@ from pytest_k8sha.rules.workloads.pod_specs import ports as pod_ports
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.tenancy.network.rules import Rules
     from pytest_k8sha.rules.tenancy.reach.attempts import ConnectionAttempt
     from pytest_k8sha.rules.tenancy.reach.targets import Destination, ReadyPods

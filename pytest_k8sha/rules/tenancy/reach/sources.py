@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import ProbeResult
     from pytest_k8sha.rules.tenancy.network.rules import Rules
     from pytest_k8sha.rules.tenancy.tenant import Tenant

@@ -14,7 +14,7 @@ from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Namespace, Pod, Se
 from pytest_k8sha.rules.workloads.pod_specs import ports as pod_ports
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 @dataclass(frozen=True)

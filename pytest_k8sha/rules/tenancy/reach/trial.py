@@ -25,10 +25,10 @@ from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.methods.reach_spec import ReachSpec
     from pytest_k8sha.clusters.verbs.verbs import Reference
     from pytest_k8sha.core.assertions.answers import ReachResult
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 PATIENCE = 10.0
 """Seconds for the network to apply its policies, and for a controller to create an object."""

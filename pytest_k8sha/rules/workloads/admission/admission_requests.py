@@ -9,11 +9,10 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from pytest_k8sha.core.kubernetes.objects import Object, controller, labels_of
 from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.rules.workloads.admission import match_conditions
 from pytest_k8sha.rules.workloads.admission.match_conditions import Partial
-from pytest_k8sha.rules.workloads.model import Object, controller
-from pytest_k8sha.rules.workloads.objects import labels_of
 
 NAME_LABEL = "kubernetes.io/metadata.name"
 

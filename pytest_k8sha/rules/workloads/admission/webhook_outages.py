@@ -11,10 +11,10 @@ from functools import cached_property
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes import pod_resources
+from pytest_k8sha.core.kubernetes.objects import Object, controller
 from pytest_k8sha.rules.workloads.admission import admission_requests
 from pytest_k8sha.rules.workloads.admission.admission_requests import NAME_LABEL, Request
 from pytest_k8sha.rules.workloads.admission.webhooks import RULE, Hook
-from pytest_k8sha.rules.workloads.model import Object, controller
 from pytest_k8sha.rules.workloads.workload import ports_of
 
 SYSTEM_NAMESPACES = ("kube-system", "calico-system", "cilium", "kube-flannel")

@@ -10,16 +10,15 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.objects import controller, is_serving, labels_of
 from pytest_k8sha.core.kubernetes.selectors import covers, selects
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads.admission import admission_requests, match_conditions
-from pytest_k8sha.rules.workloads.model import controller, is_serving
 from pytest_k8sha.rules.workloads.namespaces import is_managed
-from pytest_k8sha.rules.workloads.objects import labels_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 KINDS = ("ValidatingWebhookConfiguration", "MutatingWebhookConfiguration")

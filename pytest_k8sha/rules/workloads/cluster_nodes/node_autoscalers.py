@@ -15,7 +15,8 @@ from pytest_k8sha.rules.workloads.remedies import for_any_kind
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 
 @dataclass(frozen=True)

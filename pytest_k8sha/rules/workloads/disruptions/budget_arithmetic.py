@@ -9,7 +9,8 @@ from pytest_k8sha.core.kubernetes.quantity import scaled
 from pytest_k8sha.rules.workloads.objects import budget_selects
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 
 def desired_healthy(budget: Mapping[str, Any], expected: int) -> int:

@@ -8,7 +8,7 @@ from functools import cache, partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding, ref_of
-from pytest_k8sha.core.kubernetes.objects import is_terminated, name_of, owner_of, value_at
+from pytest_k8sha.core.kubernetes.objects import Object, is_terminated, name_of, owner_of, value_at
 from pytest_k8sha.core.kubernetes.quantity import scaled
 from pytest_k8sha.core.kubernetes.selectors import text
 from pytest_k8sha.core.safety.free_text import redact_text
@@ -26,14 +26,7 @@ from pytest_k8sha.rules.workloads.disruptions.updates import rollout
 from pytest_k8sha.rules.workloads.fixes.disruption_budgets import fix_coverage
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.fixes.replicas import fix_budget
-from pytest_k8sha.rules.workloads.model import (
-    PLACEHOLDER,
-    Inventory,
-    Object,
-    Workload,
-    require,
-    subject,
-)
+from pytest_k8sha.rules.workloads.model import PLACEHOLDER, Inventory, Workload, require, subject
 from pytest_k8sha.rules.workloads.pod_specs.job_templates import job_templates
 from pytest_k8sha.rules.workloads.scaling import scale_to_zero, shared_claims
 

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes import pod_resources, quantity
-from pytest_k8sha.rules.workloads.model import HOST, Inventory, Object, Workload
-from pytest_k8sha.rules.workloads.objects import value_at
+from pytest_k8sha.core.kubernetes.objects import Object, value_at
+from pytest_k8sha.rules.workloads.model import HOST, Inventory, Workload
 from pytest_k8sha.rules.workloads.scheduler import volumes
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import (
     HOST_PORT,

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive, RequestError
 from pytest_k8sha.core.finding import Finding, Location
+from pytest_k8sha.core.kubernetes.objects import Object, is_terminated, value_at
 from pytest_k8sha.core.kubernetes.quantity import scaled
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import custom_kinds, remedies, unmanaged_pods
@@ -17,15 +18,7 @@ from pytest_k8sha.rules.workloads.disruptions import surge
 from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import counts, selected_replicas
 from pytest_k8sha.rules.workloads.fixes import rollouts
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
-from pytest_k8sha.rules.workloads.model import (
-    ALONE,
-    SINGLE_WORKER,
-    Inventory,
-    Object,
-    Workload,
-    subject,
-)
-from pytest_k8sha.rules.workloads.objects import is_terminated, value_at
+from pytest_k8sha.rules.workloads.model import ALONE, SINGLE_WORKER, Inventory, Workload, subject
 from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
 from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod, predict
 from pytest_k8sha.rules.workloads.restarts.placement import Placement

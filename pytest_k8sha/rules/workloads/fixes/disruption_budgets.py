@@ -7,17 +7,19 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.fix import Change, Fix
+from pytest_k8sha.core.kubernetes.objects import owner_of, value_at
 from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import (
     desired_healthy,
     selected_replicas,
 )
 from pytest_k8sha.rules.workloads.fixes import rollouts
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable, per_workload, replacing
-from pytest_k8sha.rules.workloads.objects import owner_of, subject, value_at
+from pytest_k8sha.rules.workloads.objects import subject
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 
 def selects_only(inventory: Inventory, selector: Object | None, workload: Workload) -> bool:

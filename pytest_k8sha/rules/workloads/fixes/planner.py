@@ -10,9 +10,10 @@ from functools import cached_property, wraps
 from typing import TYPE_CHECKING, TypeVar
 
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.core.kubernetes.quantity import parse
-from pytest_k8sha.rules.workloads.model import ZONE, Inventory, Object, Workload
-from pytest_k8sha.rules.workloads.objects import subject, value_at
+from pytest_k8sha.rules.workloads.model import ZONE, Inventory, Workload
+from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.rules.workloads.remedies import workload_of
 from pytest_k8sha.rules.workloads.scheduler.topology import Topology
 

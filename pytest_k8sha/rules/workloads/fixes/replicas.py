@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.fix import Change, Fix
+from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import desired_healthy
 from pytest_k8sha.rules.workloads.fixes import disruption_budgets, rollouts, spreading
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable, per_workload
 from pytest_k8sha.rules.workloads.fixes.spreading import REPLICAS
-from pytest_k8sha.rules.workloads.model import HOST, ZONE, Object, Workload
-from pytest_k8sha.rules.workloads.objects import value_at
+from pytest_k8sha.rules.workloads.model import HOST, ZONE, Workload
 from pytest_k8sha.rules.workloads.scaling import scale_to_zero, shared_claims
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import terms_of
 

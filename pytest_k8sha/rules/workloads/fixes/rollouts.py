@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.fix import Change, Fix
 from pytest_k8sha.core.kubernetes import pod_resources
+from pytest_k8sha.core.kubernetes.objects import is_ready, value_at
 from pytest_k8sha.core.kubernetes.quantity import scaled
 from pytest_k8sha.rules.workloads.disruptions import surge
 from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import counts
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, per_workload
-from pytest_k8sha.rules.workloads.objects import is_ready, value_at
 from pytest_k8sha.rules.workloads.pod_specs.container_fields import field_path
 from pytest_k8sha.rules.workloads.scaling import shared_claims, singletons
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import terms_of
@@ -21,7 +21,8 @@ from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 _COMPUTE_QUOTAS = {
     "cpu",

@@ -7,11 +7,12 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.core.kubernetes.objects import Object, owner_of
 from pytest_k8sha.core.kubernetes.selectors import required_labels
 from pytest_k8sha.rules.workloads.fixes import disruption_budgets
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable, replacing
-from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
-from pytest_k8sha.rules.workloads.objects import owner_of, subject
+from pytest_k8sha.rules.workloads.model import Inventory, Workload
+from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.rules.workloads.pod_specs.container_probes import distinct_probes, probes
 from pytest_k8sha.rules.workloads.pod_specs.container_shutdown import shutdown
 from pytest_k8sha.rules.workloads.workload import long_running, ports_of

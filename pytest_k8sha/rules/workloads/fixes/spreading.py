@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
+from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import counts
 from pytest_k8sha.rules.workloads.fixes import rollouts
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, per_workload
-from pytest_k8sha.rules.workloads.model import HOST, ZONE, Object, Workload
-from pytest_k8sha.rules.workloads.objects import value_at
+from pytest_k8sha.rules.workloads.model import HOST, ZONE, Workload
 from pytest_k8sha.rules.workloads.pod_placement.confinement import confinement
 from pytest_k8sha.rules.workloads.scheduler.search import Scheduling
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import (

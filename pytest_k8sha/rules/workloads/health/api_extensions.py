@@ -21,7 +21,7 @@ from pytest_k8sha.rules.workloads.health.state import PROVEN, ClusterState, last
 from pytest_k8sha.rules.workloads.health.symptom import Symptom
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 def symptoms(state: ClusterState) -> Iterator[Symptom]:

@@ -20,7 +20,7 @@ from pytest_k8sha.rules.workloads.health.state import (
 from pytest_k8sha.rules.workloads.health.symptom import NEVER, Symptom, describe_command
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _NEAR_MAXIMUM = 0.6
 """The share of its maximum above which an autoscaler's finding stays open, because the load varies."""

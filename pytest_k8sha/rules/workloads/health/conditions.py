@@ -22,7 +22,7 @@ from pytest_k8sha.rules.workloads.health.state import (
 from pytest_k8sha.rules.workloads.health.symptom import Symptom, identifier, quote
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 CODE = "failed-status"
 """It names no condition, because a controller that retries moves from one to another."""

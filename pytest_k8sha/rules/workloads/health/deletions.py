@@ -21,7 +21,7 @@ from pytest_k8sha.rules.workloads.health.state import (
 from pytest_k8sha.rules.workloads.health.symptom import Symptom, describe_command
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _FINALIZER_REMEDY = (
     "restore the controller that handles the finalizer, or read its log. Only if it is gone for good, "

@@ -32,7 +32,7 @@ from pytest_k8sha.rules.workloads.health.state import (
 from pytest_k8sha.rules.workloads.health.symptom import NEVER, Symptom, identifier, quote
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 CONFIRMED_COUNT = 3
 UNCONFIRMED_COUNT = 10

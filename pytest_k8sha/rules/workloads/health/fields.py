@@ -15,7 +15,7 @@ from pytest_k8sha.rules.workloads.health.state import is_run
 from pytest_k8sha.rules.workloads.health.symptom import identifier, quote
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 class Meaning(Enum):

@@ -25,7 +25,7 @@ from pytest_k8sha.rules.workloads.health.state import ClusterState, namespace_of
 from pytest_k8sha.rules.workloads.health.symptom import Symptom, describe_command
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _RULES = (
     api_extensions.symptoms,

@@ -32,7 +32,7 @@ from pytest_k8sha.rules.workloads.health.symptom import NEVER, Symptom, identifi
 from pytest_k8sha.rules.workloads.unmanaged_pods import runs_to_completion
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 CRASHES = 3
 KILLS = 2

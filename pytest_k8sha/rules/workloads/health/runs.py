@@ -24,7 +24,7 @@ from pytest_k8sha.rules.workloads.health.state import (
 from pytest_k8sha.rules.workloads.health.symptom import Symptom, describe_command
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _SCHEDULE = re.compile("Cron|Schedule")
 # The timestamp in a name that a program has generated.

@@ -37,7 +37,7 @@ from pytest_k8sha.rules.workloads.scheduler.spread_terms import required_affinit
 from pytest_k8sha.rules.workloads.unmanaged_pods import runs_to_completion
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 class _Cause(NamedTuple):

@@ -30,7 +30,7 @@ from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names
 from pytest_k8sha.rules.workloads.unmanaged_pods import runs_to_completion
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 GroupKind = tuple[str, str]
 

@@ -14,7 +14,7 @@ from pytest_k8sha.core.safety.redact import MASK
 from pytest_k8sha.rules.workloads.health.state import namespace_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 NEVER = float("inf")
 """The grace period of a symptom that is too weak to report. It only keeps an earlier finding open."""

@@ -11,7 +11,7 @@ from pytest_k8sha.rules.workloads.health import conditions, fields, node_conditi
 from pytest_k8sha.rules.workloads.health.fields import Meaning
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.workloads.health.state import ClusterState
 
 

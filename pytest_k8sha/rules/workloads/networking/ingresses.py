@@ -10,20 +10,20 @@ from dataclasses import KW_ONLY, dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import annotations_of
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import inventory
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.networking import route_apis
-from pytest_k8sha.rules.workloads.objects import annotations_of
 from pytest_k8sha.rules.workloads.results import require
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.manifests import Manifests
-    from pytest_k8sha.rules.workloads.model import Object
 
 CLASS = "kubernetes.io/ingress.class"
 """The annotation that named the class of an Ingress before there was a field."""

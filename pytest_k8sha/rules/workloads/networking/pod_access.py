@@ -11,7 +11,7 @@ from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.network.addresses import join_host_port
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 @dataclass(frozen=True)

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.finding import Finding, ref_of
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.label_index import LabelIndex
+from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.kubernetes.selectors import required_labels, text
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import Cause, check
@@ -21,7 +22,6 @@ from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import services
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.networking import service_endpoints
-from pytest_k8sha.rules.workloads.objects import labels_of
 from pytest_k8sha.rules.workloads.pod_placement import affinity_targets
 from pytest_k8sha.rules.workloads.pod_specs.job_templates import can_list_jobs, job_templates
 from pytest_k8sha.rules.workloads.results import code_of
@@ -29,9 +29,10 @@ from pytest_k8sha.rules.workloads.state import is_metrics_port
 from pytest_k8sha.rules.workloads.workload import long_running, ports_of
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.manifests import Manifests
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 _STANDBY = frozenset({"replica", "secondary", "slave", "standby", "follower"})
 """Values of a role label that no pod has in a workload with one replica."""

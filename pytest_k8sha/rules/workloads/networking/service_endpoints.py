@@ -17,7 +17,8 @@ from pytest_k8sha.rules.workloads.state import is_metrics_port, is_monitoring_po
 from pytest_k8sha.rules.workloads.workload import long_running, ports_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 OTHER_PODS = "selects-other-pods"
 WRONG_PORT = "wrong-target-port"

@@ -5,12 +5,13 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.workloads.objects import annotations_of, labels_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 PATH = "k8sha.dev/traffic-path"
 RATE = "k8sha.dev/traffic-rate"

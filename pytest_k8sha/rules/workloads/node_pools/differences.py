@@ -11,16 +11,16 @@ from typing import TYPE_CHECKING, NamedTuple
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes import pod_resources, quantity, taints
-from pytest_k8sha.core.kubernetes.objects import is_ready, name_of
+from pytest_k8sha.core.kubernetes.objects import is_ready, labels_of, name_of, value_at
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.workloads.cluster_nodes.node_lifecycle import GRACE
 from pytest_k8sha.rules.workloads.node_pools import generations
-from pytest_k8sha.rules.workloads.objects import labels_of, value_at
 from pytest_k8sha.rules.workloads.scheduler import node_affinity
 from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
     from pytest_k8sha.rules.workloads.node_pools.generations import Pool
     from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
 

@@ -8,10 +8,9 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from pytest_k8sha.core.kubernetes import taints
-from pytest_k8sha.core.kubernetes.objects import is_ready, name_of
+from pytest_k8sha.core.kubernetes.objects import Object, is_ready, labels_of, name_of, value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads.cluster_nodes.node_lifecycle import is_temporary, removal_taints
-from pytest_k8sha.rules.workloads.objects import Object, labels_of, value_at
 
 UNIFORM_POOL_LABELS = (
     "eks.amazonaws.com/nodegroup",

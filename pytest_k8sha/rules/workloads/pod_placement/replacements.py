@@ -10,14 +10,14 @@ from functools import cache, partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.kubernetes.objects import is_terminated
+from pytest_k8sha.core.kubernetes.objects import Object, is_terminated
 from pytest_k8sha.core.kubernetes.taints import tolerates
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import spreading
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
-from pytest_k8sha.rules.workloads.model import HOST, PLACEHOLDER, ZONE, Inventory, Object, Workload
+from pytest_k8sha.rules.workloads.model import HOST, PLACEHOLDER, ZONE, Inventory, Workload
 from pytest_k8sha.rules.workloads.pod_placement.confinement import POD, confinement
 from pytest_k8sha.rules.workloads.remedies import for_any_kind
 from pytest_k8sha.rules.workloads.scheduler import node_affinity

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import is_ready
 from pytest_k8sha.core.kubernetes.selectors import text
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
@@ -23,14 +24,7 @@ from pytest_k8sha.rules.workloads.disruptions.budgets import (
 from pytest_k8sha.rules.workloads.fixes import spreading
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.fixes.replicas import fix_domain_loss
-from pytest_k8sha.rules.workloads.model import (
-    HOST,
-    PLACEHOLDER,
-    ZONE,
-    Inventory,
-    Workload,
-    is_ready,
-)
+from pytest_k8sha.rules.workloads.model import HOST, PLACEHOLDER, ZONE, Inventory, Workload
 from pytest_k8sha.rules.workloads.pod_placement.confinement import confinement, exceeds_each_zone
 from pytest_k8sha.rules.workloads.pod_placement.replacements import ONE_REPLICA, replaceable
 from pytest_k8sha.rules.workloads.pod_placement.spread_remedies import (

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from itertools import islice
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.kubernetes.quantity import scaled
 from pytest_k8sha.core.kubernetes.selectors import text
 from pytest_k8sha.rules.workloads.custom_kinds import revision_labels
 from pytest_k8sha.rules.workloads.fixes import spreading
-from pytest_k8sha.rules.workloads.model import ZONE, Inventory, Object, Workload
+from pytest_k8sha.rules.workloads.model import ZONE, Inventory, Workload
 from pytest_k8sha.rules.workloads.pod_placement.confinement import confinement
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import (
     CONSTRAINTS,
@@ -18,6 +18,9 @@ from pytest_k8sha.rules.workloads.scheduler.spread_terms import (
     terms_of,
 )
 from pytest_k8sha.rules.workloads.scheduler.topology import PLACES, Topology
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 COMPARED = 10
 """The number of other workloads that are examined for a selector that matches many."""

@@ -12,7 +12,8 @@ from pytest_k8sha.rules.workloads.admission.injectors import by_placeholder_imag
 from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 _HANDLERS = ("httpGet", "tcpSocket", "exec", "grpc")
 

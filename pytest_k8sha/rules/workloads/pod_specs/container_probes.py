@@ -15,7 +15,7 @@ from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import rollouts
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, with_fixes
 from pytest_k8sha.rules.workloads.manifests import for_all_pods
-from pytest_k8sha.rules.workloads.model import SINGLE_WORKER, Inventory, Object, Workload
+from pytest_k8sha.rules.workloads.model import SINGLE_WORKER, Inventory, Workload
 from pytest_k8sha.rules.workloads.pod_specs.container_fields import (
     describe_handler,
     field_path,
@@ -29,6 +29,7 @@ from pytest_k8sha.rules.workloads.results import code_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.fix import Fix
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
 
 PROBES = ("readinessProbe", "livenessProbe", "startupProbe")

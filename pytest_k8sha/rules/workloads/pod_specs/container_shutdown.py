@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.add_ons import GracefulShutdown
 from pytest_k8sha.core.finding import Finding, Subject
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import custom_kinds, remedies, state, unmanaged_pods
@@ -19,7 +20,6 @@ from pytest_k8sha.rules.workloads.admission import injectors
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import rollouts
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, with_fixes
-from pytest_k8sha.rules.workloads.objects import value_at
 from pytest_k8sha.rules.workloads.pod_specs.container_fields import (
     describe_handler,
     field_path,
@@ -28,8 +28,9 @@ from pytest_k8sha.rules.workloads.pod_specs.container_fields import (
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.fix import Fix
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 DEFAULT_GRACE = 30
 """The default of ``terminationGracePeriodSeconds``."""

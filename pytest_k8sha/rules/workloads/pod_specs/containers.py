@@ -25,8 +25,9 @@ from pytest_k8sha.rules.workloads.results import code_of
 from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 __all__ = [
     "distinct_probes",

@@ -13,8 +13,9 @@ from pytest_k8sha.rules.workloads.results import code_of
 from pytest_k8sha.rules.workloads.unmanaged_pods import by_owner
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.model import Inventory, Object
+    from pytest_k8sha.rules.workloads.model import Inventory
 
 REASONS = frozenset(
     {

@@ -10,7 +10,8 @@ from pytest_k8sha.core.kubernetes.objects import annotations_of, condition, owne
 from pytest_k8sha.rules.workloads.workload import Workload
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.model import Inventory, Object
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.workloads.model import Inventory
 
 _TEMPLATES = {"CronJob": "spec.jobTemplate.spec.template", "Job": "spec.template"}
 

@@ -11,16 +11,22 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes import selectors
-from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of
+from pytest_k8sha.core.kubernetes.objects import (
+    is_being_deleted,
+    is_terminated,
+    labels_of,
+    name_of,
+    value_at,
+)
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.workloads import remedies, unmanaged_pods
-from pytest_k8sha.rules.workloads.objects import is_terminated, labels_of, value_at
 from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
 from pytest_k8sha.rules.workloads.scheduler.pod_filters import OtherPods
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
     from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod
     from pytest_k8sha.rules.workloads.scheduler.node_filters import NodeNames
 

@@ -14,17 +14,17 @@ from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.kubernetes.pod_resources import containers
-from pytest_k8sha.core.kubernetes.selectors import covers
-from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.workloads.admission import admission_requests
-from pytest_k8sha.rules.workloads.objects import (
+from pytest_k8sha.core.kubernetes.objects import (
     Object,
     controller,
     is_terminated,
     labels_of,
     value_at,
 )
+from pytest_k8sha.core.kubernetes.pod_resources import containers
+from pytest_k8sha.core.kubernetes.selectors import covers
+from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.rules.workloads.admission import admission_requests
 from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names
 
 if TYPE_CHECKING:

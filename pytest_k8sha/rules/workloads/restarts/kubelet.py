@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import Object, labels_of, value_at
 from pytest_k8sha.core.kubernetes.pod_resources import containers
-from pytest_k8sha.rules.workloads.objects import Object, labels_of, value_at
 from pytest_k8sha.rules.workloads.restarts.pod_security import SYSCTLS_SINCE
 
 _OS = "kubernetes.io/os"

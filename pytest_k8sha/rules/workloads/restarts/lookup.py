@@ -9,7 +9,7 @@ from pytest_k8sha.core.errors import Inconclusive, RequestError
 from pytest_k8sha.core.kubernetes.objects import value_at
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _GROUPS = {
     **dict.fromkeys(["CSIDriver", "CSINode", "StorageClass"], "storage.k8s.io"),

@@ -11,20 +11,21 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes import limit_ranges
-from pytest_k8sha.rules.workloads import remedies
-from pytest_k8sha.rules.workloads.objects import (
+from pytest_k8sha.core.kubernetes.objects import (
     annotations_of,
     is_terminated,
     labels_of,
-    newest,
     owner_of,
     value_at,
 )
+from pytest_k8sha.rules.workloads import remedies
+from pytest_k8sha.rules.workloads.objects import newest
 from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names
 from pytest_k8sha.rules.workloads.workload import Workload
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.model import Inventory, Object
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.workloads.model import Inventory
 
 _DEFAULTED = re.compile(r"[:;] ([^:;]+) (request|limit) for (?:init )?container ([^;]+)")
 """Matches the entries of the annotation in which the LimitRanger admission plugin lists the values that it set."""

@@ -24,7 +24,8 @@ from pytest_k8sha.rules.workloads.scheduler.topology import REHEARSE, Topology
 from pytest_k8sha.rules.workloads.scheduler.volumes import affinity_of, claim_names
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.model import Inventory, Object
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.workloads.model import Inventory
     from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
     from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod
     from pytest_k8sha.rules.workloads.scheduler.node_filters import NodeNames

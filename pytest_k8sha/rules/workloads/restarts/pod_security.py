@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, value_at
 from pytest_k8sha.core.kubernetes.pod_resources import containers
-from pytest_k8sha.rules.workloads.objects import Object, annotations_of, value_at
 
 _CAPABILITIES = {
     "AUDIT_WRITE", "CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "KILL", "MKNOD", "NET_BIND_SERVICE", "SETFCAP",

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from pytest_k8sha.core.kubernetes import pod_resources
+from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.core.kubernetes.pod_resources import Amounts, amounts, declared, show
-from pytest_k8sha.rules.workloads.objects import Object, value_at
 
 
 def violations(limit_range: Object, spec: Object) -> Iterator[str]:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import custom_kinds, remedies
@@ -16,7 +16,7 @@ from pytest_k8sha.rules.workloads.admission import injectors
 from pytest_k8sha.rules.workloads.controls import CAPACITY
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.fixes.replicas import fix_autoscaler
-from pytest_k8sha.rules.workloads.model import SINGLE_WORKER, Inventory, Object, Workload, age
+from pytest_k8sha.rules.workloads.model import SINGLE_WORKER, Inventory, Workload, age
 from pytest_k8sha.rules.workloads.pod_specs.container_fields import is_placeholder
 from pytest_k8sha.rules.workloads.results import code_of, require
 from pytest_k8sha.rules.workloads.scaling import scale_to_zero, shared_claims

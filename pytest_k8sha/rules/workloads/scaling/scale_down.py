@@ -18,11 +18,12 @@ from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import remedies
 from pytest_k8sha.rules.workloads.controls import CAPACITY
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, with_fixes
-from pytest_k8sha.rules.workloads.model import Inventory, Object, subject
+from pytest_k8sha.rules.workloads.model import Inventory, subject
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.rules.workloads.scaling import scale_to_zero
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.manifests import Manifests
 

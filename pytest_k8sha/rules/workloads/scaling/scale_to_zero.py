@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, value_at
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.workloads import operators
-from pytest_k8sha.rules.workloads.objects import Object, annotations_of, value_at
 from pytest_k8sha.rules.workloads.operators import AutoscalerGenerator, WorkloadScaler
 
 if TYPE_CHECKING:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.rules.workloads import namespaces, operators, state
-from pytest_k8sha.rules.workloads.objects import value_at
 from pytest_k8sha.rules.workloads.scaling import singletons
 
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.workloads.state import program_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 SINGLETON_PROGRAMS: ExtensionPoint[SingletonProgram] = ExtensionPoint(

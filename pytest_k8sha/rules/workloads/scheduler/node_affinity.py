@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Any
 
+from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.kubernetes.selectors import selects, text
-from pytest_k8sha.rules.workloads.objects import labels_of
 
 NODE_NAME = "metadata.name"
 """The key of a requirement of ``matchFields``."""

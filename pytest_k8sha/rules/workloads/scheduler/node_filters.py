@@ -8,7 +8,7 @@ from functools import cached_property
 from typing import Any
 
 from pytest_k8sha.core.kubernetes import taints
-from pytest_k8sha.rules.workloads.objects import Object, labels_of, value_at
+from pytest_k8sha.core.kubernetes.objects import Object, labels_of, value_at
 from pytest_k8sha.rules.workloads.scheduler import node_affinity
 
 NodeNames = frozenset[str]

@@ -14,11 +14,12 @@ from collections.abc import Collection, Hashable, Iterator
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.rules.workloads.model import HOST, ZONE, Object, Workload
+from pytest_k8sha.rules.workloads.model import HOST, ZONE, Workload
 from pytest_k8sha.rules.workloads.scheduler.pod_filters import TermFilter
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import Term, required_terms
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.workloads.scheduler.topology import Topology
 
 MAX_WORK = 100_000

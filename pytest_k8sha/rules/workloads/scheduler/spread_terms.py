@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.core.kubernetes.selectors import selects, text
 from pytest_k8sha.rules.workloads.custom_kinds import revision_labels
-from pytest_k8sha.rules.workloads.model import HOST, Object, Workload
-from pytest_k8sha.rules.workloads.objects import value_at
+from pytest_k8sha.rules.workloads.model import HOST, Workload
 
 CONSTRAINTS = "spec.template.spec.topologySpreadConstraints"
 ANTI_AFFINITY = "spec.template.spec.affinity.podAntiAffinity"

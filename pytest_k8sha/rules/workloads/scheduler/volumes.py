@@ -6,12 +6,13 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
 from pytest_k8sha.rules.workloads.model import ZONE
-from pytest_k8sha.rules.workloads.objects import labels_of, value_at
 from pytest_k8sha.rules.workloads.scheduler import node_affinity
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 ZONE_KEYS = (ZONE, "failure-domain.beta.kubernetes.io/zone")
 

@@ -21,9 +21,10 @@ from pytest_k8sha.rules.workloads.unique_names.conflict import Conflict, in_orde
 from pytest_k8sha.rules.workloads.workload import KINDS, Workload
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.manifests import Manifests
-    from pytest_k8sha.rules.workloads.model import Inventory, Object
+    from pytest_k8sha.rules.workloads.model import Inventory
 
     Objects = Callable[[str, str], list[Object]]
 

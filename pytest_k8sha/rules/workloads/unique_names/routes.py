@@ -13,7 +13,7 @@ from pytest_k8sha.rules.workloads.networking import ingresses
 from pytest_k8sha.rules.workloads.unique_names.conflict import Conflict, in_order
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _SHARES_PATH = re.compile(
     r"canary$|weight|identifier$|priority$|group\.order$|/conditions\.|/headers\.|/methods$|predicate$|route-acl$"

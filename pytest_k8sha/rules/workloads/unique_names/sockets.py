@@ -12,8 +12,8 @@ from pytest_k8sha.rules.workloads.unique_names.conflict import Conflict, in_orde
 from pytest_k8sha.rules.workloads.workload import Workload, long_running, ports_of
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.workloads.model import Inventory
-    from pytest_k8sha.rules.workloads.objects import Object
 
 _CONTAINERS = "spec.template.spec.containers"
 _MAX_DAEMON_SETS = 50

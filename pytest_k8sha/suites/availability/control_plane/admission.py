@@ -30,7 +30,7 @@ from pytest_k8sha.suites.availability.disruptions.replica_loss import (
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.discovery import Kind
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.faults.probes.traffic_thresholds import Thresholds, TrialThreshold
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.admission.webhooks import Hook

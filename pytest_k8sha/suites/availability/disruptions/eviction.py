@@ -8,18 +8,19 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, RequestError
+from pytest_k8sha.core.kubernetes.objects import Object, is_ready
 from pytest_k8sha.faults.chaos.engines.blocking_budgets import is_by_budget
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import unmanaged_pods
 from pytest_k8sha.rules.workloads.cluster_nodes import node_autoscalers
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.disruptions import budgets
-from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload, is_ready
 from pytest_k8sha.rules.workloads.scaling import shared_claims
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 _RETRY_INTERVAL = 0.3
 

@@ -8,7 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.objects import is_ready, value_at
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
@@ -21,7 +21,6 @@ from pytest_k8sha.faults.probes.cluster_health.state_recorder import (
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
 from pytest_k8sha.faults.probes.traffic import Traffic
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.workloads.model import Inventory, Workload, is_ready
 from pytest_k8sha.rules.workloads.networking import service_frontends
 from pytest_k8sha.rules.workloads.scaling.shared_claims import ADD_REPLICAS
 from pytest_k8sha.suites.availability import control_sets
@@ -35,6 +34,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.faults.probes.cluster_health.transition import ObservedTransition
     from pytest_k8sha.faults.probes.traffic_thresholds import Thresholds, TrialThreshold
     from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 _LIVENESS_DELAY = 3.0
 """Seconds to wait after a thaw, in case a liveness probe that has already failed kills the container."""

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, RequestError, WaitTimeout
 from pytest_k8sha.core.finding import Subject
-from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
+from pytest_k8sha.core.kubernetes.objects import is_ready, labels_of, name_of
 from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.faults.chaos.engines.nodes import NodesEngine
 from pytest_k8sha.faults.chaos.faults import node_fault
@@ -27,13 +27,13 @@ from pytest_k8sha.faults.probes.cluster_health.transition import (
     toleration,
 )
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
-from pytest_k8sha.rules.workloads.model import Inventory, Workload, is_ready
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.chaos.engine import Observation, Plan
     from pytest_k8sha.faults.chaos.experiment import Experiment
     from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 NOT_READY_TIMEOUT = 75.0
 """The maximum seconds until an unresponsive node is NotReady: 50 s by default (40 s before 1.32), plus 50 %."""

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.finding import ref_of
+from pytest_k8sha.core.kubernetes.objects import Object, is_serving
 from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.faults.chaos.effects.meters import name_of
 from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
@@ -20,7 +21,7 @@ from pytest_k8sha.faults.chaos.experiment import Experiment
 from pytest_k8sha.faults.chaos.faults import CHECK_RISKS, pod_fault_spec
 from pytest_k8sha.faults.probes.availability import Probe, availability
 from pytest_k8sha.faults.probes.measurement import Measurement
-from pytest_k8sha.rules.workloads.model import Object, is_serving, subject
+from pytest_k8sha.rules.workloads.model import subject
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

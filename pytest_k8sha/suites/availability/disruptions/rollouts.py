@@ -20,11 +20,12 @@ from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, K8shaError
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.faults.chaos.lock import ClusterLock
-from pytest_k8sha.rules.workloads.model import Object, Workload
+from pytest_k8sha.rules.workloads.model import Workload
 from pytest_k8sha.rules.workloads.pod_specs.images import REASONS
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.faults.probes.cluster_health.state_recorder import (
         ClusterState,
         PodState,

@@ -12,14 +12,14 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.finding import Subject
-from pytest_k8sha.core.kubernetes.objects import condition, value_at
+from pytest_k8sha.core.kubernetes.objects import Object, condition, value_at
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.faults.probes.cluster_health.transition import ObservedTransition
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
 from pytest_k8sha.faults.probes.traffic import Traffic
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload, age
+from pytest_k8sha.rules.workloads.model import Inventory, Workload, age
 from pytest_k8sha.rules.workloads.networking import service_frontends
 from pytest_k8sha.rules.workloads.scaling import scale_down
 from pytest_k8sha.suites.availability import control_sets

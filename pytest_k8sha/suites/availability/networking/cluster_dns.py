@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import durations
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated
+from pytest_k8sha.core.kubernetes.objects import is_serving
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.probes.availability import Probe, availability
 from pytest_k8sha.faults.probes.cluster_health import failure_domains, managed_control_plane
@@ -28,13 +29,13 @@ from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import inventory
 from pytest_k8sha.rules.workloads.fixes import replicas, spreading
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable
-from pytest_k8sha.rules.workloads.model import ZONE, is_serving
+from pytest_k8sha.rules.workloads.model import ZONE
 from pytest_k8sha.suites.availability import control_sets
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.core.fix import Fix
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.faults.probes.traffic_thresholds import Thresholds, TrialThreshold
     from pytest_k8sha.rules.judge import Judge
 

@@ -18,7 +18,7 @@ from pytest_k8sha.clusters.providers.base import Listener
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError
 from pytest_k8sha.core.finding import Finding, Subject, ref_of
-from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.network import api_only
 from pytest_k8sha.core.registry import ExtensionPoint
@@ -29,7 +29,7 @@ from pytest_k8sha.faults.probes.cluster_health import control_plane
 from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import inventory
-from pytest_k8sha.rules.workloads.model import Object, subject
+from pytest_k8sha.rules.workloads.model import subject
 from pytest_k8sha.rules.workloads.networking.ingresses import (
     INGRESS_CONTROLLERS,
     classes,

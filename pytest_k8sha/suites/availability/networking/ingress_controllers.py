@@ -12,12 +12,12 @@ from typing import TYPE_CHECKING, Protocol
 
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.finding import Subject
-from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, value_at
+from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, labels_of, value_at
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.faults.probes.node_ports import address_of
 from pytest_k8sha.faults.probes.node_tunnel import with_route
 from pytest_k8sha.faults.probes.target import Target
-from pytest_k8sha.rules.workloads.model import Inventory, Object, subject
+from pytest_k8sha.rules.workloads.model import Inventory, subject
 from pytest_k8sha.rules.workloads.networking import route_apis
 from pytest_k8sha.rules.workloads.networking.ingresses import INGRESS_CONTROLLERS, class_of, classes
 from pytest_k8sha.rules.workloads.networking.service_frontends import PATH

@@ -28,7 +28,7 @@ from pytest_k8sha.suites.availability.control_sets import RECOVERY
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.faults.probes.traffic_thresholds import Thresholds
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.networking.network_components import (

@@ -13,10 +13,10 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.resources import Object
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.finding import Subject
+from pytest_k8sha.core.kubernetes.objects import Object, is_serving
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.faults.chaos.faults import CHECK_RISKS, pod_fault
@@ -32,7 +32,6 @@ from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.rules.tenancy.network.probing import probe_pods
 from pytest_k8sha.rules.workloads.cluster_nodes.node_roles import is_control_plane
-from pytest_k8sha.rules.workloads.model import is_serving
 from pytest_k8sha.suites.availability import control_sets
 
 if TYPE_CHECKING:

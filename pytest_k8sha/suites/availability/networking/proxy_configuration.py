@@ -20,9 +20,9 @@ if TYPE_CHECKING:
     import re
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.lint.for_systems.text_files import TextFormat
-    from pytest_k8sha.rules.workloads.objects import Object
 
 
 def judge_files(

@@ -27,8 +27,8 @@ from pytest_k8sha.whatif.unread_resources import NEW_PODS, WORKLOADS, withhold_p
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.model import Object
     from pytest_k8sha.whatif.sweep import Sweep
 
 _check = partial(check, severity="high", impact="observe", controls=REDUNDANCY, on_copy="rehearsal")

@@ -28,9 +28,10 @@ from pytest_k8sha.suites.availability.disruptions.pod_loss import (
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.faults.probes.traffic_thresholds import Thresholds, TrialThreshold
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 DATA_ANNOTATION = "k8sha.dev/data"
 """The pod template annotation that names the workload's data directory. Without it, every mount path of a

@@ -19,7 +19,7 @@ from pytest_k8sha.rules.workloads.resource_checks import Problem, combine, fix_f
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.resource_checks import FixBuilder
 

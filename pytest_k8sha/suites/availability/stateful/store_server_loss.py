@@ -29,7 +29,7 @@ from pytest_k8sha.faults.probes.sample import Outcome, Sample
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
     from pytest_k8sha.faults.probes.data_loss.writes import Record
     from pytest_k8sha.rules.judge import Judge

@@ -39,7 +39,7 @@ from pytest_k8sha.suites.availability import control_sets
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.faults.probes.data_loss.writer import LedgerWriter
     from pytest_k8sha.faults.probes.interval import Interval
     from pytest_k8sha.faults.probes.traffic_thresholds import Thresholds

@@ -21,7 +21,7 @@ from pytest_k8sha.suites.tenancy.pod_isolation.volumes import PLACE, SIZE, USER
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.faults.probes.traffic_thresholds import Thresholds, TrialThreshold
     from pytest_k8sha.rules.judge import Judge
 

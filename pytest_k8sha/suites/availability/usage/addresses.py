@@ -16,7 +16,7 @@ from pytest_k8sha.rules.usage.figures import Figure, Gap, Observation
 from pytest_k8sha.suites.availability.usage.scope import Scope, resource
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.model import ObjectRef
 
 POD_CODES = ("node-addresses", "pod-range")

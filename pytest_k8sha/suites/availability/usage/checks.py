@@ -26,7 +26,7 @@ from pytest_k8sha.suites.availability.usage.scope import Scope
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.usage.history import UsageHistory
 

@@ -18,7 +18,7 @@ from pytest_k8sha.rules.workloads.workload import long_running, ports_of
 from pytest_k8sha.suites.availability.usage.scope import NAME_PROMETHEUS, Scope, resource
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.model import ObjectRef
 
 CODES = ("container-memory", "container-cpu")

@@ -15,7 +15,7 @@ from pytest_k8sha.rules.workloads.cluster_nodes.node_roles import is_control_pla
 from pytest_k8sha.suites.availability.usage.scope import Scope, resource
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 SLOT_CODES = ("pod-slots",)
 QUOTA_CODES = ("quota",)

@@ -13,7 +13,7 @@ from pytest_k8sha.rules.workloads.unmanaged_pods import runs_to_completion
 from pytest_k8sha.suites.availability.usage.scope import NAME_PROMETHEUS, Scope, resource
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.model import ObjectRef
 
 CODES = ("node-memory", "node-cpu")

@@ -28,8 +28,8 @@ from pytest_k8sha.rules.workloads.node_pools.generations import POOL_LABELS
 from pytest_k8sha.rules.workloads.unmanaged_pods import runs_to_completion
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.usage.model import Usage
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.address_ranges import Reader
 
 NAME_PROMETHEUS = "add prometheus=URL to the keys of the cluster"

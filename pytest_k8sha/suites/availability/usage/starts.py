@@ -18,7 +18,7 @@ from pytest_k8sha.rules.workloads.cluster_nodes.node_roles import is_static
 from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.model import ObjectRef
     from pytest_k8sha.suites.availability.usage.scope import Scope
 

@@ -20,7 +20,7 @@ from pytest_k8sha.suites.tenancy.fixes import pod_specs
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.dependencies.edges import Edge
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _DISCOVERY = (Pair("list", "", "endpoints"), Pair("list", "discovery.k8s.io", "endpointslices"))
 

@@ -31,7 +31,7 @@ from pytest_k8sha.suites.tenancy.guest_clusters.guest_pods import on_shared_node
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.guests.model import Guest
 

@@ -16,7 +16,7 @@ from pytest_k8sha.suites.tenancy.guest_clusters import pods
 from pytest_k8sha.suites.tenancy.guest_clusters.guest_api import attempt, sessions
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.guests.model import Guest
     from pytest_k8sha.rules.tenancy.guests.session import GuestSession

@@ -14,7 +14,7 @@ from pytest_k8sha.rules.denial import Denial, attribute, attribute_message
 from pytest_k8sha.rules.tenancy import pod_variants
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.tenancy.guests.model import Guest
     from pytest_k8sha.rules.tenancy.guests.session import GuestSession
 

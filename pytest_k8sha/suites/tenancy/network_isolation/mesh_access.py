@@ -27,7 +27,7 @@ from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL, TRAFFIC_INTEGRI
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
 
 _check = partial(

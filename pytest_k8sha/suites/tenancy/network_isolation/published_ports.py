@@ -16,7 +16,7 @@ from pytest_k8sha.rules.tenancy.network.port_ranges import PortRange
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _MAY_RESTRICT = re.compile(
     r"auth|allow-?list|white-?list|source-range|inbound-cidrs|middlewares|plugins"

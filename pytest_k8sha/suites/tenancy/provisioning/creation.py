@@ -39,7 +39,7 @@ from pytest_k8sha.suites.tenancy.provisioning.lifecycle import (
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
 
 RBAC = "rbac.authorization.k8s.io/v1"

@@ -18,7 +18,7 @@ from pytest_k8sha.whatif.change.settling import is_manual
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.systems.helm.releases.containers.inspector import Inspector
 
 _DIAGNOSE_AFTER = 1.0

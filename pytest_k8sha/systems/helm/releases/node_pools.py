@@ -18,7 +18,7 @@ from pytest_k8sha.systems.helm.releases.objects import ReleaseObjects, pod_templ
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.systems.helm.releases.writes import Write
     from pytest_k8sha.whatif.change.manifests import Key
 

@@ -6,9 +6,10 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.resources import Object, Resource
+from pytest_k8sha.clusters.kube.resources import Resource
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.objects import (
+    Object,
     annotations_of,
     labels_of,
     name_of,

@@ -13,7 +13,7 @@ from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _CREATION_RETRY = 3.0
 """Seconds after which a refused pod stays refused, where no program could create what it lacks."""

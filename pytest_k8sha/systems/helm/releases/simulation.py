@@ -9,7 +9,7 @@ from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _NEVER = [
     {"key": "k8sha.dev/no-server", "operator": "Exists"},

@@ -11,8 +11,8 @@ from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.systems.helm.releases.objects import State
     from pytest_k8sha.systems.helm.releases.writes import Write
     from pytest_k8sha.systems.helm.upgrades.history import History

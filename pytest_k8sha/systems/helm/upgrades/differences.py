@@ -8,7 +8,7 @@ from pytest_k8sha.systems.helm.releases.objects import pod_template
 from pytest_k8sha.whatif.change import fields
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.systems.helm.upgrades.steps import Step
     from pytest_k8sha.whatif.change.manifests import Key
 

@@ -16,7 +16,7 @@ from pytest_k8sha.systems.helm.upgrades.steps import Step, StepName
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.systems.helm.upgrades.case import UpgradeCase
     from pytest_k8sha.systems.helm.upgrades.real_pods.observations import Observation
     from pytest_k8sha.whatif.change.manifests import Key

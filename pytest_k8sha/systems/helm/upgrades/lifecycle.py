@@ -31,7 +31,7 @@ from pytest_k8sha.systems.helm.upgrades.steps import Step, StepName
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.plugin.fixture_support.release_context import ReleaseContext
     from pytest_k8sha.systems.helm.releases.configuration import Configuration
     from pytest_k8sha.systems.helm.upgrades.case import UpgradeCase

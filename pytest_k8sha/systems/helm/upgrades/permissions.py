@@ -8,7 +8,7 @@ from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.systems.helm.releases.objects import hook_events
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.systems.helm.upgrades.history import History
 
 

@@ -18,8 +18,8 @@ from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.discovery import Kind
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.systems.helm.upgrades.history import History
 
 _VALID_NAMES = re.compile(r"[a-z0-9-]+(\.[a-z0-9-]+)+/[a-z][a-z0-9-]*/[A-Za-z][A-Za-z0-9-]*")

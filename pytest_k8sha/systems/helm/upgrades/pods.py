@@ -20,8 +20,8 @@ from pytest_k8sha.systems.helm.upgrades.steps import Step, StepName
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.systems.helm.releases.pod_failures import PodFailure
     from pytest_k8sha.systems.helm.upgrades.history import History
 

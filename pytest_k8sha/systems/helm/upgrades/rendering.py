@@ -16,7 +16,7 @@ from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.discovery import Kind
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.systems.helm.releases.configuration import Configuration
     from pytest_k8sha.systems.helm.releases.runner import ReleaseRunner
 

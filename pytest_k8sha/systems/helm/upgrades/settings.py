@@ -14,8 +14,8 @@ from pytest_k8sha.systems.helm.upgrades import differences
 from pytest_k8sha.systems.helm.upgrades.steps import Step, StepName
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.systems.helm.upgrades.history import History
     from pytest_k8sha.whatif.change.manifests import Key
 

@@ -15,13 +15,12 @@ from typing import Any, ClassVar
 
 import yaml
 
-from pytest_k8sha.core.kubernetes.objects import condition, name_of, value_at
+from pytest_k8sha.core.kubernetes.objects import Object, condition, name_of, value_at
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from tests.integration.helpers.federation_rig import (
     Fleet,
-    Object,
     encoded,
     free_port,
     kept_fleet,

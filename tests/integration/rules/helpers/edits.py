@@ -7,7 +7,8 @@ from collections.abc import Iterator, Sequence
 from random import Random
 from typing import Any
 
-Object = dict[str, Any]
+from pytest_k8sha.core.kubernetes.objects import Object
+
 Path = tuple[str | int, ...]
 Edit = tuple[Object, Path, Any]
 """An object, the path of a field, and its new value. None deletes the field."""

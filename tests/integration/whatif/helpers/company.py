@@ -22,19 +22,12 @@ from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.clusters.providers.local.nodes import connect
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.clusters.providers.twin.store import Store
-from pytest_k8sha.core.kubernetes.objects import is_ready, is_terminated
+from pytest_k8sha.core.kubernetes.objects import Object, is_ready, is_terminated
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import eventually
 from tests.integration.whatif.helpers import source_objects as build
-from tests.integration.whatif.helpers.source_objects import (
-    HOST,
-    TIMEOUT,
-    ZONE,
-    Object,
-    create,
-    manifest,
-)
+from tests.integration.whatif.helpers.source_objects import HOST, TIMEOUT, ZONE, create, manifest
 
 OPTIONS: Object = {"nodes": 1, "node_grace": 600, "toleration": 300}
 ZONES = ("eu-1a", "eu-1b", "eu-1c")

@@ -6,9 +6,9 @@ import random
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
-from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
+from pytest_k8sha.core.kubernetes.objects import Object, labels_of, name_of
 from tests.integration.whatif.helpers import source_objects as build
-from tests.integration.whatif.helpers.source_objects import HOST, REQUIRED, ZONE, Object
+from tests.integration.whatif.helpers.source_objects import HOST, REQUIRED, ZONE
 
 STYLES = ("roomy", "uniform", "mixed", "combined", "owners")
 """``roomy``: any node has room for all pods, and a workload has one placement rule. ``uniform``: nodes are tight, and

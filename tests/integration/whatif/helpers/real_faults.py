@@ -11,6 +11,7 @@ from pytest_k8sha.clusters.kube.client import Client
 from pytest_k8sha.clusters.providers.base import Faults
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.objects import (
+    Object,
     annotations_of,
     condition,
     is_being_deleted,
@@ -21,13 +22,7 @@ from pytest_k8sha.core.kubernetes.objects import (
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
 from tests.integration.whatif.helpers.random_setups import CUSTOM_OWNERS, OWNERS, SetUp
-from tests.integration.whatif.helpers.source_objects import (
-    TIMEOUT,
-    Object,
-    create,
-    manifest,
-    owned_by,
-)
+from tests.integration.whatif.helpers.source_objects import TIMEOUT, create, manifest, owned_by
 
 _UNREACHABLE = "node.kubernetes.io/unreachable"
 _OUT_OF_SERVICE = {"key": "node.kubernetes.io/out-of-service", "effect": "NoSchedule"}

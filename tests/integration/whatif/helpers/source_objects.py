@@ -9,9 +9,9 @@ from typing import Any
 from pytest_k8sha.clusters.kube.client import Client
 from pytest_k8sha.clusters.providers.local import nodes
 from pytest_k8sha.clusters.providers.local.options import LocalOptions
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.wait import eventually
 
-Object = dict[str, Any]
 ZONE, HOST = "topology.kubernetes.io/zone", "kubernetes.io/hostname"
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 TIMEOUT = 400.0

@@ -11,14 +11,13 @@ from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.kubernetes import objects
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.disaster_recovery.backup import helper_pod
 from pytest_k8sha.faults.probes.cluster_health import canary
 from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.rules.tenancy.network.endpoints import Address, Namespace, Pod
 from pytest_k8sha.rules.tenancy.network.probing import client_pods, probe_pods
 from pytest_k8sha.suites.tenancy.network_isolation import new_pods
-
-Object = dict[str, Any]
 
 READY = {
     "phase": "Running",

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.rules.tenancy.network import witness
 from pytest_k8sha.systems.calico.selector_language import has, parse
 from tests.unit.addon_clusters import (
     CLOSED,
     EVERY_PORT,
     UNKNOWN,
-    Object,
     answer,
     network_policy,
     resource,

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from pytest_k8sha.core.kubernetes.objects import Object
 from tests.unit.addon_clusters import (
     CLOSED,
     EVERY_PORT,
     UNKNOWN,
-    Object,
     answer,
     config_map,
     connections,

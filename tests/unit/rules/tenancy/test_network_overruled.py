@@ -9,6 +9,7 @@ import pytest
 
 from pytest_k8sha.clusters.kube.discovery import Kind
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.tenancy.network.reachability import Reachability
 from pytest_k8sha.rules.tenancy.network.rules import IP_BLOCK, Rules
@@ -18,7 +19,6 @@ from tests.unit.network_worlds import written
 from tests.unit.rules.tenancy.test_network_reachability import BANK, SHOP, judged
 from tests.unit.uncached import uncached
 
-Object = dict[str, Any]
 PASSED, FAILED, INCONCLUSIVE = Verdict.PASSED, Verdict.FAILED, Verdict.INCONCLUSIVE
 ANYWHERE: Object = {"namespaces": {}}
 SHOP_CLOSED, BANK_CLOSED = (written({"podSelector": {}}, name, "deny") for name in ("shop", "bank"))

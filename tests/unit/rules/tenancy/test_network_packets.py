@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Namespace, Pod
@@ -25,13 +26,7 @@ from pytest_k8sha.suites.tenancy.network_isolation import network, probed_connec
 from pytest_k8sha.suites.tenancy.network_isolation.convergence import Settled
 from pytest_k8sha.suites.tenancy.network_isolation.survey import Survey, unliftable
 from tests.unit.network_worlds import NODE1, NODE2, written
-from tests.unit.rules.tenancy.test_network_overruled import (
-    ANYWHERE,
-    Object,
-    admin,
-    custom,
-    rules_of,
-)
+from tests.unit.rules.tenancy.test_network_overruled import ANYWHERE, admin, custom, rules_of
 
 PASSED, FAILED, INCONCLUSIVE = Verdict.PASSED, Verdict.FAILED, Verdict.INCONCLUSIVE
 TENANTS = ("acme", "globex")

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.unit.addon_clusters import Object, connections, network_policy, pod, resource
+from pytest_k8sha.core.kubernetes.objects import Object
+from tests.unit.addon_clusters import connections, network_policy, pod, resource
 from tests.unit.rules.tenancy.test_network_meshes import SIDECARS, STRICT, istio
 from tests.unit.rules.tenancy.test_network_reachability import judged
 

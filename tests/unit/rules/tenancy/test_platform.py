@@ -10,13 +10,14 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.catalogue import SUITES
 from pytest_k8sha.rules.tenancy.discovery import proposal, team_labels
 from pytest_k8sha.rules.tenancy.discovery.platform_evidence import platform_of
 from pytest_k8sha.rules.workloads.inventory import is_judged
 from tests.third_party import data
-from tests.unit.tenant_objects import Object, binding, capsule, namespace, rancher
+from tests.unit.tenant_objects import binding, capsule, namespace, rancher
 from tests.unit.uncached import uncached
 
 CHART = {"app.kubernetes.io/name": "chart"}

@@ -9,6 +9,7 @@ import pytest
 import yaml
 
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.lint.manifest_rules import tenancy_rules
@@ -19,7 +20,6 @@ from pytest_k8sha.rules.tenancy.permissions import grants
 from pytest_k8sha.suites.tenancy.rbac import public_bindings
 from tests.unit.uncached import uncached
 
-Object = dict[str, Any]
 ANONYMOUS, UNAUTHENTICATED = "User system:anonymous", "Group system:unauthenticated"
 USERS, ACCOUNTS = "Group system:authenticated", "Group system:serviceaccounts"
 

@@ -10,6 +10,7 @@ import pytest
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads import references
 from pytest_k8sha.rules.workloads.disruptions import budgets, updates
@@ -18,7 +19,6 @@ from pytest_k8sha.rules.workloads.pod_placement import spread
 from pytest_k8sha.rules.workloads.pod_specs import container_probes, container_shutdown
 from tests.unit.workload_sample import budget, nodes, pods, service, thing, workload
 
-Object = dict[str, Any]
 CONTAINER = {"name": "web", "image": "web:1", "ports": [{"name": "http", "containerPort": 8080}]}
 CLAIM = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}
 APART = [{"topologyKey": HOST, "labelSelector": {"matchLabels": {"app": "web"}}}]

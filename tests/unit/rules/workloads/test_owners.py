@@ -12,6 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from pytest_k8sha.core.kubernetes.label_index import LabelIndex, SelectorIndex
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.lint.linter import lint
@@ -32,8 +33,6 @@ from tests.unit.workload_sample import (
     verdicts,
     workload,
 )
-
-Object = dict[str, Any]
 
 RESOURCES = {"requests": {"cpu": "10m", "memory": "16Mi"}, "limits": {"memory": "16Mi"}}
 MAIN = {"name": "main", "image": "app:1", "resources": RESOURCES}

@@ -11,6 +11,7 @@ import pytest
 from ci.generators import systems
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.workloads.cluster_nodes import node_autoscalers, node_lifecycle
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
@@ -21,7 +22,6 @@ from pytest_k8sha.systems.karpenter import node_autoscalers as karpenter
 from tests.unit.rules.workloads.test_spread import MINE, anti, constraint
 from tests.unit.workload_sample import bad, budget, inventory, nodes, pods, service, thing, workload
 
-Object = dict[str, Any]
 BOTH = {"topologySpreadConstraints": [constraint(HOST), constraint(ZONE)]}
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import random
 from collections import Counter
 from collections.abc import Iterator
-from typing import Any
 
 import pytest
 
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads.disruptions import updates
@@ -28,7 +28,6 @@ from tests.unit.rules.workloads.test_placement import (
 from tests.unit.rules.workloads.test_spread import MINE, OTHERS, anti, constraint
 from tests.unit.workload_sample import bad, inventory, nodes, pods, workload
 
-Object = dict[str, Any]
 REVISION = "pod-template-hash"
 HOST_PORT = {"containers": [{"name": "web", "ports": [{"containerPort": 80, "hostPort": 80}]}]}
 

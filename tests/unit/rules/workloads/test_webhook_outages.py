@@ -11,11 +11,11 @@ import pytest
 
 from pytest_k8sha.clusters.providers.local.certs import Authority
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.rules.workloads.admission import match_conditions, webhooks
 from pytest_k8sha.rules.workloads.admission.match_conditions import Partial
 from pytest_k8sha.suites.availability.control_plane import webhook_configuration
 
-Object = dict[str, Any]
 CA = base64.b64encode(Authority.create("webhooks").pair.cert.encode()).decode()
 
 

@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.systems.gateway_api import references as routes
 from pytest_k8sha.systems.gateway_api.objects import GROUP, GatewayObjects
 
-Object = dict[str, Any]
 ALL = {"namespaces": {"from": "All"}}
 
 

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 import yaml
 
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.kubernetes.patches import merge
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
@@ -17,7 +18,6 @@ from pytest_k8sha.systems import linkerd
 from pytest_k8sha.systems.linkerd import checks
 from pytest_k8sha.systems.linkerd.policy_evaluation import CONTROLLER
 
-Object = dict[str, Any]
 GOOD = list(yaml.safe_load_all((linkerd.SYSTEM.fixtures / "good.yaml").read_text()))
 ACCOUNT = "{kind: ServiceAccount, name: orders}"
 

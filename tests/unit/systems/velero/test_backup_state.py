@@ -14,6 +14,7 @@ import pytest
 
 from ci.generators import systems
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.backup.schedules import allowed_age
 from pytest_k8sha.rules.judge import Judge
@@ -23,7 +24,6 @@ from pytest_k8sha.systems.velero import archive, volumes
 from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 from tests.unit.velero_backups import stored, wanted
 
-Object = dict[str, Any]
 CNPG = systems.load("cloudnativepg")
 ARCHIVING, LAST_BACKUP = CNPG.each("conditions")
 

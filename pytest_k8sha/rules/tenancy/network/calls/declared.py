@@ -24,7 +24,7 @@ from pytest_k8sha.rules.workloads.workload import long_running
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.edges import Edge
     from pytest_k8sha.clusters.dependencies.graph import DependencyMap
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.tenancy.network.calls.network import Network
     from pytest_k8sha.rules.tenancy.network.endpoints import Pod
 

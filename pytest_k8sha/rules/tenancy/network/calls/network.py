@@ -23,7 +23,7 @@ from pytest_k8sha.rules.tenancy.network.policy import NAME_LABEL
 from pytest_k8sha.rules.workloads.pod_specs.ports import target_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.tenancy.network.policy import Direction, Policy
     from pytest_k8sha.rules.tenancy.network.rules import Rules
 

@@ -29,7 +29,7 @@ from pytest_k8sha.rules.tenancy.network.probing.agnhost import (
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
     Answers = Mapping[str, tuple[bool, bool]]
     """By node: whether the denied and the allowed port of its pod answered."""

@@ -12,7 +12,7 @@ from pytest_k8sha.core.errors import K8shaError
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.systems.helm.releases.pod_failures import PodFailure
 
 _LINES = 50

@@ -10,7 +10,7 @@ from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.systems.helm.releases.pod_failures import PodFailure
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.whatif.change.manifests import Key
 
 

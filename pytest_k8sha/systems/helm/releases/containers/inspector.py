@@ -28,7 +28,7 @@ from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 STEADY = 5.0
 """Seconds for which a container without a readiness probe must run. Kubernetes calls it ready at once."""

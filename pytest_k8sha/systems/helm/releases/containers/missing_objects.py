@@ -15,7 +15,7 @@ from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _ADD_IT = (
     "Add it to the chart, or correct the reference. If users must create it, pass it with --apply."

@@ -23,7 +23,7 @@ from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _KEEP_MOUNT = "Mount the same claim with the same subPath in both versions."
 _KEEP_FILES = (

@@ -16,7 +16,7 @@ from pytest_k8sha.systems.helm.upgrades.steps import StepName
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.systems.helm.releases.runner import ReleaseRunner
     from pytest_k8sha.systems.helm.upgrades.history import History
     from pytest_k8sha.systems.helm.upgrades.steps import Step

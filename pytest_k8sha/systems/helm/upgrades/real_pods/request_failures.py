@@ -18,7 +18,7 @@ from pytest_k8sha.systems.helm.upgrades.real_pods.service_requests import contai
 from pytest_k8sha.systems.helm.upgrades.steps import Step, StepName
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.systems.helm.upgrades.real_pods.timeline import PodTimes
     from pytest_k8sha.whatif.change.manifests import Key
 

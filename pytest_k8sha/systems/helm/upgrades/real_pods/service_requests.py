@@ -15,7 +15,7 @@ from pytest_k8sha.systems.helm.releases.containers.container import port_number
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _ANSWERS = tuple(range(200, 500))
 """Includes 404, because the other version may not have the path."""

@@ -14,7 +14,8 @@ from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, is_serving
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object, Resource
+    from pytest_k8sha.clusters.kube.resources import Resource
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 @dataclass

@@ -21,7 +21,7 @@ from pytest_k8sha.systems.helm.upgrades.real_pods.observations import Requests
 from pytest_k8sha.systems.helm.upgrades.real_pods.timeline import Timeline
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.systems.helm.releases.runner import ReleaseRunner
     from pytest_k8sha.systems.helm.upgrades.steps import Step
     from pytest_k8sha.whatif.change.manifests import Key
