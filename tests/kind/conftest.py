@@ -12,9 +12,11 @@ import pytest
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.systems.kind.engine import Engine
 from tests.boundary.pods import watched
-from tests.kind import calico_rig, cilium_rig, kind_clusters, mesh_rig, plugin_rig, stateful_rig
+from tests.kind import kind_clusters, plugin_rig, stateful_rig
+from tests.kind.add_ons import calico_rig, cilium_rig
+from tests.kind.chaos_mesh import mesh_rig
+from tests.kind.chaos_mesh.mesh_rig import Ground, Stage
 from tests.kind.kind_clusters import Images
-from tests.kind.mesh_rig import Ground, Stage
 from tests.matrix import Matrix
 
 MATRIX = pytest.StashKey[Matrix]()

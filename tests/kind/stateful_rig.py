@@ -22,7 +22,7 @@ from pytest_k8sha.systems.postgres import SYSTEM as POSTGRES_SYSTEM
 from pytest_k8sha.systems.postgres.database import Postgres, PostgresDatabase, PostgresPlug
 from tests import detection
 from tests.kind import serving_rig
-from tests.kind.database_trials import Trials
+from tests.kind.databases.database_trials import Trials
 from tests.kind.serving_rig import SHOP, moved
 
 ROOT = Path(__file__).parents[2]

@@ -106,7 +106,7 @@ def test_a_lane_whose_code_has_changed_is_preferred() -> None:
     known = lanes.load()
     for commits in range(len(known)):
         preferred, _ = rotation.optional_lanes(
-            known.values(), commits, ["tests/kind/test_mysql.py"]
+            known.values(), commits, ["tests/kind/databases/test_mysql.py"]
         )
         assert known["mysql"] in preferred
 
@@ -151,7 +151,7 @@ def test_a_lane_depends_on_all_but_pages_and_other_tests() -> None:
     unnoticed = [
         "README.md",
         "docs/drills.md",
-        "tests/kind/test_serving.py",
+        "tests/kind/availability/test_serving.py",
         "tests/kind/serving_stage.py",
     ]
     assert [*filter(known["production"].depends_on, noticed + unnoticed)] == noticed
@@ -159,9 +159,10 @@ def test_a_lane_depends_on_all_but_pages_and_other_tests() -> None:
 
 
 def test_a_comment_makes_no_dependency() -> None:
-    """tests/kind/test_names.py names test_serving.py in a comment; test_killed_trials.py imports its stage."""
+    """tests/kind/availability/test_names.py names test_serving.py in a comment; test_killed_trials.py imports its
+    stage."""
     known = lanes.load()
-    assert not known["network"].depends_on("tests/kind/test_serving.py")
+    assert not known["network"].depends_on("tests/kind/availability/test_serving.py")
     assert known["serving"].depends_on("tests/kind/serving_stage.py")
 
 

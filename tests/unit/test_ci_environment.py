@@ -102,7 +102,7 @@ def test_the_rotation_has_each_python_and_the_newest_for_every_second_commit(tmp
     [
         ("CHANGELOG.md", set()),
         ("docs/glossary.md", {"unit/slow"}),
-        ("tests/kind/test_mysql.py", {"mysql"}),
+        ("tests/kind/databases/test_mysql.py", {"mysql"}),
         ("pytest_k8sha/faults/calls/proxy.py", {"unit/slow", "calls"}),
     ],
 )

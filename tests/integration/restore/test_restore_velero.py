@@ -1,7 +1,7 @@
 """Velero's own server beside a real control plane, its backups in an S3 service: the checks of them, and their mutants.
 
 `ci/install/velero` provides the programs; where it cannot, nothing here is run. Hooks that work and files
-that come back need pods that run: tests/kind/test_velero.py.
+that come back need pods that run: tests/kind/backups/test_velero.py.
 """
 
 from __future__ import annotations

@@ -1,4 +1,5 @@
-"""A user's searches on one deployment of examples/bookstore. tests/kind/test_calls.py runs them in this order.
+"""A user's searches on one deployment of examples/bookstore. tests/kind/availability/test_calls.py runs them in this
+order.
 
 The catalog keeps its connection to the stock open, and fails once when the end of a proxy has closed it.
 """

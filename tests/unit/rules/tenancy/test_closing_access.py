@@ -25,8 +25,8 @@ from tests.unit.history_sample import START, night, result
 from tests.unit.network_worlds import policy
 from tests.unit.reports.test_cause_codes import data_of
 from tests.unit.reports.test_findings import model_of
+from tests.unit.rules.tenancy.network.test_reachability import BANK, LAB, SHOP, connections, judged
 from tests.unit.rules.tenancy.rbac_world import RESOURCES, World, closed, generated
-from tests.unit.rules.tenancy.test_network_reachability import BANK, LAB, SHOP, connections, judged
 from tests.unit.rules.tenancy.test_public_bindings import binding, rbac
 
 SEEDS = seeds(12, 300)

@@ -12,8 +12,8 @@ from pytest_k8sha.rules.judge import Judge, about
 from pytest_k8sha.rules.tenancy.permissions import grants
 from pytest_k8sha.rules.tenancy.subjects import about_namespace, about_persona
 from pytest_k8sha.suites.tenancy.fixes import bindings
+from tests.unit.rules.tenancy.network.test_reachability import connections, judged
 from tests.unit.rules.tenancy.rbac_world import World
-from tests.unit.rules.tenancy.test_network_reachability import connections, judged
 from tests.unit.rules.tenancy.test_public_bindings import USERS, binding, rbac
 
 SHOP, BANK = ObjectRef.for_namespace("shop"), ObjectRef.for_namespace("bank")
