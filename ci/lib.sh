@@ -12,6 +12,10 @@ unset PYTHONDONTWRITEBYTECODE
 
 CACHE=${K8SHA_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/k8sha}
 
+# rig_has SCRIPT: whether K8SHA_RIG has this script. The rig builds what a machine cannot pull as images.
+rig=${K8SHA_RIG:-}
+rig_has() { [ -n "$rig" ] && [ -e "$rig/$1" ]; }
+
 # Adds the programs of ci/tools to PATH.
 use_tools() { export PATH=$PATH:/usr/sbin:$CACHE/helm/bin:$CACHE/helm3/bin:$CACHE/actionlint/bin:$CACHE/monitoring/usr/bin:$CACHE/registry/usr/bin; }
 
@@ -97,13 +101,17 @@ END
 
 # install_project EXTRA: installs the project, and the tools of the extra that have a wheel for this platform.
 install_project() {
-  local requirement
+  local requirement error
   install --editable ".[$1]" 2> /dev/null && return
 
   install --editable . || return 3
   while read -r requirement; do
-    install --editable . "$requirement" < /dev/null 2> /dev/null ||
-      echo "No wheel of $requirement could be installed on this platform. The tests that need it are skipped." >&2
+    error=$(install --editable . "$requirement" < /dev/null 2>&1) && continue
+
+    # The cause can also be the network, which only the installer's output shows.
+    echo "$error" >&2
+    echo "No wheel of $requirement could be installed. The tests that need it are skipped." >&2
+    echo "To try again, delete .venv/.k8sha-stamp." >&2
   done <<< "$(requirements_of "$1")"
 }
 
@@ -115,6 +123,7 @@ environment() {
   if ! is_reusable; then
     python=$(find_python) || return
     say "creating .venv with $python"
+    [ ! -e .venv ] || echo "The earlier .venv was moved, is incomplete or has another Python. Its packages are removed."
     "$python" -m venv --clear .venv
     printf '%s' "$PWD" > .venv/.k8sha-path
   fi

@@ -6,6 +6,7 @@ If you move or rename something, add a row to its table. The names in the tables
 - `names`: functions, classes and constants. ``imported_names.json`` has those that a module only imported.
 - `members`: methods and properties, and functions whose signature has changed.
 - `parameters`: keyword arguments.
+- ``stubs/``: for type checkers, the earlier modules that the manual showed. The wheel has it as ``pytest_k8sha-stubs``.
 
 `finder` applies the first table when a program imports a module, and the others after each module has run. No other
 code knows about earlier names: only `pytest_k8sha` itself imports this package, to call `install`.

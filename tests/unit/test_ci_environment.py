@@ -160,12 +160,12 @@ def test_kind_is_only_used_with_the_firewall_rules_of_the_rig(tmp_path, programs
     for name in ("docker", "kind"):
         (programs / name).symlink_to(shutil.which("true"))
 
-    rig = tmp_path / "shared" / "rig" / "docker"
+    rig = tmp_path / "rig" / "docker"
     rig.parent.mkdir(parents=True)
     rig.write_text(f"#!/bin/sh\necho adding rules\nexit {code}\n")
     rig.chmod(0o755)
 
-    env = {"PATH": str(programs), "HOME": str(tmp_path)}
+    env = {"PATH": str(programs), "HOME": str(tmp_path), "K8SHA_RIG": str(rig.parent)}
     done = processes.run([scripts / "kind", "--prepare"], env=env, timeout=30, check=False)
 
     assert (done.stdout, done.code) == ("adding rules\n", code)

@@ -17,7 +17,7 @@ from pytest_k8sha.reports.nightly.baseline import ClusterBaseline, changes
 from pytest_k8sha.reports.problems import problems
 from tests.unit.history_sample import START, finding, night, result
 from tests.unit.network_worlds import policy
-from tests.unit.rules.tenancy.test_network_reachability import BANK, LAB, SHOP, connections, judged
+from tests.unit.rules.tenancy.network.test_reachability import BANK, LAB, SHOP, connections, judged
 
 CACHE, DATABASE = "Deployment shop/cache", "StatefulSet shop/orders"
 NOT_ISOLATED = "ingress-not-isolated:every port"

@@ -11,7 +11,7 @@ import pytest
 from pytest_k8sha import _process
 from pytest_k8sha._compat import PACKAGE, current_name
 
-STUBS = Path(__file__).parents[3] / "pytest_k8sha-stubs"
+STUBS = Path(__file__).parents[3] / "pytest_k8sha" / "_compat" / "stubs"
 
 PROGRAM = """
 from pytest_k8sha import availability, check, expect_denied, inside, nonce
@@ -20,6 +20,8 @@ from pytest_k8sha.chaos.experiment import Experiment
 from pytest_k8sha.chaos.mesh import build
 from pytest_k8sha.chaos.order import order
 from pytest_k8sha.chaos.serving.gates import Finder
+from pytest_k8sha.clusters.kube.quantity import parse
+from pytest_k8sha.faults.probes.stores import HttpStore
 from pytest_k8sha.errors import ApiError
 from pytest_k8sha.kube import kubeconfig, manifests
 from pytest_k8sha.model import Impact, Run
