@@ -124,7 +124,7 @@ def local_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[KeptClus
 
 
 @pytest.fixture
-def leaps(monkeypatch: pytest.MonkeyPatch) -> None:
+def fake_clock(monkeypatch: pytest.MonkeyPatch) -> None:
     """A pause ends at once, and the clock shows that its time has passed. For tests that start no threads."""
     skip_pauses(monkeypatch)
 

@@ -61,7 +61,7 @@ def test_no_connection_and_assertions_are_retried() -> None:
     assert eventually(probe, timeout=2, interval=0.001) == 7
 
 
-@pytest.mark.usefixtures("leaps")
+@pytest.mark.usefixtures("fake_clock")
 def test_a_timeout_tells_what_was_last_seen() -> None:
     """The error names the condition, the attempts, the time and the last observation."""
     deadline = Deadline(5)
@@ -79,7 +79,7 @@ def test_a_timeout_tells_the_last_error() -> None:
         eventually(Sequence(api_error(503)), timeout=0.02, interval=0.005)
 
 
-@pytest.mark.usefixtures("leaps")
+@pytest.mark.usefixtures("fake_clock")
 def test_the_servers_retry_after_is_honoured() -> None:
     """A wait that the server asks for is kept, within the deadline."""
     deadline = Deadline(5)

@@ -85,7 +85,7 @@ class GoodCluster:
 @pytest.mark.parametrize(
     ("age", "later_age", "verdict"), [(5, 5, PASSED), (7200, 7195, PASSED), (60, 60, FAILED)]
 )
-@pytest.mark.usefixtures("leaps")
+@pytest.mark.usefixtures("fake_clock")
 def test_gateways_that_stopped_reporting(
     check: Any, age: int, later_age: int, verdict: Verdict
 ) -> None:

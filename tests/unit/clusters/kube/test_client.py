@@ -176,7 +176,7 @@ def test_the_status_object_is_kept(tmp_path: Path) -> None:
     assert error.retryable
 
 
-@pytest.mark.usefixtures("leaps")
+@pytest.mark.usefixtures("fake_clock")
 def test_a_storm_of_429_ends_with_the_deadline_and_tells(tmp_path: Path) -> None:
     """A wait through a storm stays within its deadline and names the last answer."""
     from pytest_k8sha.core.errors import WaitTimeout

@@ -242,7 +242,7 @@ def test_threads_share_a_failure_too(tmp_path: Path) -> None:
     assert len(calls) == 2
 
 
-@pytest.mark.usefixtures("leaps")
+@pytest.mark.usefixtures("fake_clock")
 def test_a_token_file_is_read_again(servers: list[Recorder], tmp_path: Path) -> None:
     """After a minute, as it may be renewed. The last token that could be read goes on to count."""
     path = tmp_path / "token"

@@ -94,7 +94,7 @@ def test_a_server_without_ranges(server: Files, tmp_path: Path) -> None:
     assert (tmp_path / "tool").read_bytes() == BODY
 
 
-@pytest.mark.usefixtures("leaps")
+@pytest.mark.usefixtures("fake_clock")
 def test_a_download_that_never_ends(
     server: Files, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -137,7 +137,7 @@ class Member:
         return [("0", "azhzaGE=")] if statement.startswith("SELECT") else [("00000001",)]
 
 
-@pytest.mark.usefixtures("leaps")
+@pytest.mark.usefixtures("fake_clock")
 @pytest.mark.parametrize(
     ("refusals", "message"),
     [(8, ""), (10**6, "its pod is not ready: the database system is starting up")],

@@ -103,7 +103,7 @@ def test_one_late_or_lost_answer_is_no_fault() -> None:
     assert looked("slower", LOST, by=0.2) is None
 
 
-@pytest.mark.usefixtures("leaps")
+@pytest.mark.usefixtures("fake_clock")
 def test_what_never_worked_shows_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     """A bad answer before the fault is asked again; where it stays so, nothing could be told later."""
     Canned("fails", LOST, good()).before()

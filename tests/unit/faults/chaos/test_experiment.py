@@ -55,7 +55,7 @@ def experiment(**more: Any) -> tuple[Noted, Experiment]:
     return engine, Experiment(cluster, STOP, engine, within=none, **more)  # type: ignore[arg-type]
 
 
-@pytest.mark.usefixtures("leaps")
+@pytest.mark.usefixtures("fake_clock")
 @pytest.mark.parametrize("holds", [True, None], ids=["ill", "no data"])
 def test_what_would_be_ended_at_once_is_not_begun(
     monkeypatch: pytest.MonkeyPatch, holds: bool | None

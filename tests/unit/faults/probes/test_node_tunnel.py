@@ -86,7 +86,7 @@ def fail_to_connect():
         (fail_to_connect, Outcome.OK, False),
     ],
 )
-def test_a_failure_counts_unless_the_tunnel_explains_it(leaps, connect, outcome, is_lost):
+def test_a_failure_counts_unless_the_tunnel_explains_it(fake_clock, connect, outcome, is_lost):
     target = TunnelTarget(NODE_PORT.url, monitor=TunnelMonitor(connect))
     now = clock.now()
     at_that_time = Sample(1, now, now, now + 40, outcome)
@@ -98,7 +98,7 @@ def test_a_failure_counts_unless_the_tunnel_explains_it(leaps, connect, outcome,
     assert target.lost_in_tunnel([at_that_time, much_later]) == ({1} if is_lost else set())
 
 
-def test_a_connection_that_is_still_opening_explains_a_timeout(leaps):
+def test_a_connection_that_is_still_opening_explains_a_timeout(fake_clock):
     """A node that is powered off never answers."""
     now = clock.now()
 

@@ -239,7 +239,7 @@ class Down:
         raise WaitTimeout("steady", waited=timeout, attempts=1, last="")
 
 
-@pytest.mark.usefixtures("leaps")
+@pytest.mark.usefixtures("fake_clock")
 def test_fronts_that_are_down_are_waited_for_together() -> None:
     """While the first is waited for, the others have the same time to come back, and each is looked at for a while."""
     traffic, probes = (

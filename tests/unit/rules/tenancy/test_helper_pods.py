@@ -127,7 +127,7 @@ def test_a_persona_creates_and_the_administrator_deletes() -> None:
     assert cluster.stored == {}
 
 
-def test_the_wait_retries_server_errors_and_reads_no_ready_pod_again(leaps: None) -> None:
+def test_the_wait_retries_server_errors_and_reads_no_ready_pod_again(fake_clock: None) -> None:
     cluster = cluster_with(api_error(503), UNSCHEDULABLE, READY)
     with escape_pods.running(cluster, [manifest("b"), manifest("a")]) as pods:
         assert [(objects.name_of(pod), objects.is_ready(pod)) for pod in pods] == [
@@ -138,13 +138,13 @@ def test_the_wait_retries_server_errors_and_reads_no_ready_pod_again(leaps: None
     assert cluster.stored == {}
 
 
-def test_a_denied_read_ends_the_wait(leaps: None) -> None:
+def test_a_denied_read_ends_the_wait(fake_clock: None) -> None:
     cluster = cluster_with(api_error(403), READY)
     with pytest.raises(ApiError), escape_pods.running(cluster, [manifest("a")]):
         pytest.fail("the block must not run")
 
 
-def test_an_image_that_cannot_be_pulled_ends_the_wait_at_once(leaps: None) -> None:
+def test_an_image_that_cannot_be_pulled_ends_the_wait_at_once(fake_clock: None) -> None:
     cluster = cluster_with(waiting("ContainerCreating"), waiting("ErrImagePull"))
     with pytest.raises(
         NotEvaluated, match="the probe image app cannot start: ErrImagePull: details"
@@ -153,7 +153,7 @@ def test_an_image_that_cannot_be_pulled_ends_the_wait_at_once(leaps: None) -> No
     assert len(cluster.reads) == 2
 
 
-def test_a_backup_reader_outlasts_a_failed_pull(leaps: None) -> None:
+def test_a_backup_reader_outlasts_a_failed_pull(fake_clock: None) -> None:
     """Without ``start_error``, only the deadline ends the wait."""
     cluster = cluster_with(waiting("ErrImagePull"), READY)
     with helper_pod.running(cluster, manifest("a"), "backups") as pod:
@@ -161,7 +161,7 @@ def test_a_backup_reader_outlasts_a_failed_pull(leaps: None) -> None:
     assert cluster.stored == {}
 
 
-def test_a_timeout_explains_the_pending_pods(leaps: None) -> None:
+def test_a_timeout_explains_the_pending_pods(fake_clock: None) -> None:
     cluster, timer = (
         cluster_with(waiting("CreateContainerConfigError", "no Secret")),
         clock.Deadline(0),
@@ -172,7 +172,7 @@ def test_a_timeout_explains_the_pending_pods(leaps: None) -> None:
     assert timer.spent >= 5
 
 
-def test_probe_pods_that_time_out_are_not_evaluated(leaps: None) -> None:
+def test_probe_pods_that_time_out_are_not_evaluated(fake_clock: None) -> None:
     cluster = cluster_with(UNSCHEDULABLE)
     pod = cluster.create(manifest("a"))
     with pytest.raises(NotEvaluated, match=r"were not ready: a \(app: Pending; no node\)"):
@@ -183,7 +183,7 @@ def test_probe_pods_that_time_out_are_not_evaluated(leaps: None) -> None:
         probe_pods._await(cluster, "mark", ["shop"], 2, "app")
 
 
-def test_a_selector_waits_for_the_expected_number_of_pods(leaps: None) -> None:
+def test_a_selector_waits_for_the_expected_number_of_pods(fake_clock: None) -> None:
     cluster = cluster_with(UNSCHEDULABLE, READY)
     assert canary.placed(cluster, "shop", "web") == "n1"
     with pytest.raises(WaitTimeout):
@@ -192,7 +192,7 @@ def test_a_selector_waits_for_the_expected_number_of_pods(leaps: None) -> None:
         )
 
 
-def test_a_client_pod_runs_without_being_ready(leaps: None) -> None:
+def test_a_client_pod_runs_without_being_ready(fake_clock: None) -> None:
     cluster = cluster_with(UNSCHEDULABLE, {"phase": "Running"})
     order, expects = SimpleNamespace(allowProbes=True), SimpleNamespace(labels={})
     tenant: Any = SimpleNamespace(
@@ -216,7 +216,7 @@ def probes() -> Any:
     )
 
 
-def test_new_client_pods_are_read_once_they_have_terminated(leaps: None) -> None:
+def test_new_client_pods_are_read_once_they_have_terminated(fake_clock: None) -> None:
     ends = {"tcp-0": {"exitCode": 0}, "udp-0": {"exitCode": 1, "message": "TIMEOUT"}}
     statuses = [{"name": name, "state": {"terminated": end}} for name, end in ends.items()]
     cluster = cluster_with(READY, {"phase": "Failed", "containerStatuses": statuses})

@@ -87,7 +87,7 @@ def test_every_part_of_a_rule_is_asked_for() -> None:
     assert asked == {("get", "", "pods", "log", "one"), ("get", "", "pods", "", "one")}
 
 
-@pytest.mark.usefixtures("leaps")
+@pytest.mark.usefixtures("fake_clock")
 @pytest.mark.parametrize("held", [False, True])
 def test_a_condition_that_is_old_holds_nothing(held: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     """The namespace tells of finalizers until its controller looks again: what counts is whether anything waits."""

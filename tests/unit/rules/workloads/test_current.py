@@ -96,7 +96,7 @@ def test_what_does_not_recover_is_reported_and_waited_for_once(read, monkeypatch
     assert read(broken, state()) is broken
 
 
-@pytest.mark.usefixtures("leaps")
+@pytest.mark.usefixtures("fake_clock")
 @pytest.mark.parametrize("becomes_ready", [True, False])
 def test_a_read_only_run_polls_only_the_new_workload(monkeypatch, becomes_ready):
     """The whole cluster is read before and after the wait, however long that takes."""

@@ -61,7 +61,7 @@ def door(name: str = "web", app: str = "web", **spec: Any) -> dict[str, Any]:
     return service(name, app, clusterIP="10.96.0.7", **spec)
 
 
-@pytest.mark.usefixtures("leaps")
+@pytest.mark.usefixtures("fake_clock")
 @pytest.mark.parametrize(
     ("fails", "verdict"),
     [(0, Verdict.PASSED), (20, Verdict.PASSED), (3, Verdict.FAILED), (2, Verdict.FAILED)],
@@ -77,7 +77,7 @@ def test_nine_of_ten_requests_are_answered(
     assert [(f.subject, f.verdict) for f in judge.findings] == [("Service shop/web", verdict)]
 
 
-@pytest.mark.usefixtures("leaps")
+@pytest.mark.usefixtures("fake_clock")
 @pytest.mark.parametrize(
     ("lost", "threshold"), [(1, "availability >= 99.9%"), (12, "availability >= 90%")]
 )
@@ -116,7 +116,7 @@ def test_a_higher_objective_takes_more_requests(
         assert [baseline._has_enough_samples(probe) for _, probe in traffic.probes] == [enough]
 
 
-@pytest.mark.usefixtures("leaps")
+@pytest.mark.usefixtures("fake_clock")
 def test_too_few_answers_are_no_pass(monkeypatch: pytest.MonkeyPatch) -> None:
     """A demand that takes a thousand requests is waited for, and then open."""
     monkeypatch.setattr(baseline, "Traffic", Answered)

@@ -93,7 +93,7 @@ def test_a_workload_without_pods_is_open(monkeypatch: pytest.MonkeyPatch) -> Non
     assert rehearsed(monkeypatch, {}, []).conclude()[0] is Verdict.INCONCLUSIVE
 
 
-@pytest.mark.usefixtures("leaps")
+@pytest.mark.usefixtures("fake_clock")
 @pytest.mark.parametrize(("counted", "verdict"), [(5.0, Verdict.PASSED), (1e6, Verdict.FAILED)])
 def test_new_budgets_are_waited_for_together(counted: float, verdict: Verdict) -> None:
     """One that was made a moment ago allows no eviction until it is counted; those that never are cost half a minute in

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 
-@pytest.mark.usefixtures("leaps")
+@pytest.mark.usefixtures("fake_clock")
 @pytest.mark.parametrize(
     ("links", "actions"), [(True, ["freeze", "cut"]), (False, ["freeze", "freeze"])]
 )

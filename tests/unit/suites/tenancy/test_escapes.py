@@ -101,7 +101,7 @@ def test_a_taker_that_has_just_ended_holds_nothing(monkeypatch: pytest.MonkeyPat
     assert noise._memory_usage(SimpleNamespace(client=None), {}) == 0  # type: ignore[arg-type]
 
 
-def test_a_refusal_by_the_old_label_is_not_believed(leaps: None) -> None:
+def test_a_refusal_by_the_old_label_is_not_believed(fake_clock: None) -> None:
     """Admission learns of a new label some moments after it was written; what it says before proves nothing."""
     text = 'pods "run" is forbidden: violates PodSecurity "restricted:latest": host namespaces (hostPID=true)'
     refusals = [

@@ -122,7 +122,7 @@ def test_no_restore_brings_back_what_its_snapshot_lacks() -> None:
     }
 
 
-@pytest.mark.usefixtures("leaps")
+@pytest.mark.usefixtures("fake_clock")
 @pytest.mark.parametrize(
     ("error", "verdict"),
     [

@@ -148,7 +148,7 @@ def test_the_servers_log_is_read() -> None:
 
 
 def test_a_log_is_read_from_the_same_moment_however_late(
-    monkeypatch: pytest.MonkeyPatch, leaps: None
+    monkeypatch: pytest.MonkeyPatch, fake_clock: None
 ) -> None:
     """Many logs are read one after the other, and what arrived at first is in the window of the last one too."""
     asked: list[int] = []
@@ -167,7 +167,7 @@ def test_a_log_is_read_from_the_same_moment_however_late(
 
 
 def test_a_late_thread_reads_the_answers_that_arrived(
-    monkeypatch: pytest.MonkeyPatch, leaps: None
+    monkeypatch: pytest.MonkeyPatch, fake_clock: None
 ) -> None:
     """A thread that has to wait for its turn finds the deadline over and the answers there: they are no silence."""
     arrived = [[(0, DATA, b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")]]

@@ -93,7 +93,7 @@ def test_policies_in_force_may_close_a_name_server() -> None:
     assert (found.rounds, found.stable) == (2, True)
 
 
-def test_a_look_that_shows_all_kept_is_given_another_one(leaps: None) -> None:
+def test_a_look_that_shows_all_kept_is_given_another_one(fake_clock: None) -> None:
     """A busy machine takes so long for each look that the time is over when the first good one comes."""
     eyes = Script(Outcome.OPEN, Outcome.BLOCKED, seconds=25)
     lifted = {WAY: ProbeResult(Outcome.OPEN)}
@@ -162,7 +162,7 @@ class Knocker:
 
 
 @pytest.mark.parametrize("before", [1, 30, 3 * LANES])
-def test_a_new_pod_is_dialled_until_its_server_was_there(before: int, leaps: None) -> None:
+def test_a_new_pod_is_dialled_until_its_server_was_there(before: int, fake_clock: None) -> None:
     """Silence of a pod whose program is still being started would prove nothing, by either protocol."""
     agent = Knocker(before)
     sent = new_pods._probe_until_ready(cast("Agent", agent), "10.244.1.9", agent.serves)
