@@ -43,8 +43,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.model import Inventory
 
-_check = partial(check, impact="observe", controls=REDUNDANCY)
-
 
 class Restarts:
     """The next pods of a cluster's workloads, and the objects that they need."""
@@ -137,12 +135,14 @@ def _list_kind(cluster: Cluster, group: str, kind: str) -> list[Object]:
     return objects
 
 
-@_check(
+@check(
     "AVL-STA-001",
     "The ConfigMaps, claims, service accounts and classes that a new pod needs exist",
     severity="critical",
+    impact="observe",
     why="A pod keeps running when an object that it refers to is deleted, but its replacement does not start.",
     remedy="Restore the object or key before a pod restarts.",
+    controls=REDUNDANCY,
     causes=[
         Cause(
             "required-object-missing",
@@ -168,12 +168,14 @@ def check_objects(restarts: Restarts, judge: Judge) -> None:
     restarts.apply(judge, partial(required_objects.objects, restarts.lookup))
 
 
-@_check(
+@check(
     "AVL-STA-002",
     "The Secrets and keys that a new pod needs exist",
     severity="critical",
+    impact="observe",
     why="A pod keeps running when its Secret is deleted, but its replacement does not start.",
     remedy="Restore the Secret or key before a pod restarts.",
+    controls=REDUNDANCY,
     causes=[
         Cause(
             "required-secret-missing",
@@ -191,12 +193,14 @@ def check_secrets(restarts: Restarts, judge: Judge) -> None:
     restarts.apply(judge, partial(required_objects.secrets, restarts.lookup))
 
 
-@_check(
+@check(
     "AVL-STA-003",
     "The image pull secrets of workloads and their service accounts exist",
     severity="medium",
+    impact="observe",
     why="Without its pull secret, a private image starts only on nodes that have cached it.",
     remedy="Restore the Secret, or remove the reference if no image needs it.",
+    controls=REDUNDANCY,
     causes=[
         Cause(
             "pull-secret-missing",
@@ -216,12 +220,14 @@ def check_pull_secrets(restarts: Restarts, judge: Judge) -> None:
     restarts.apply(judge, partial(required_objects.pull_secrets, restarts.admission()))
 
 
-@_check(
+@check(
     "AVL-STA-004",
     "Pod Security, LimitRanges and ResourceQuotas admit a replacement for each pod",
     severity="critical",
+    impact="observe",
     why="Admission applies only to new pods, so a stricter rule causes an outage at the next drain or update.",
     remedy="Make the pod template comply, or relax the rule until it does.",
+    controls=REDUNDANCY,
     causes=[
         Cause(
             "rejected-by-resource-policy",
@@ -250,12 +256,14 @@ def check_built_in_admission(restarts: Restarts, judge: Judge) -> None:
     restarts.apply(judge, restarts.admission().built_in)
 
 
-@_check(
+@check(
     "AVL-STA-005",
     "Admission policies and webhooks admit a replacement for each pod",
     severity="critical",
+    impact="observe",
     why="A new policy does not affect running pods, but it denies their replacements.",
     remedy="Make the pod template comply, or let the policy only warn until it does.",
+    controls=REDUNDANCY,
     causes=[
         Cause(
             "rejected-by-admission-policy",
@@ -280,12 +288,14 @@ def check_policies(restarts: Restarts, judge: Judge) -> None:
     restarts.apply(judge, restarts.admission().configured)
 
 
-@_check(
+@check(
     "AVL-STA-006",
     "A node matches the selectors, tolerations and volumes of each workload",
     severity="critical",
+    impact="observe",
     why="A pod keeps running if its node loses a label or gets a NoSchedule taint, but its replacement stays Pending.",
     remedy="Add a matching node, or correct the node selector, affinity or tolerations.",
+    controls=REDUNDANCY,
     causes=[
         Cause(
             "no-node-for-replacement",
@@ -353,12 +363,14 @@ def check_room(restarts: Restarts, judge: Judge) -> None:
     restarts.apply(judge, Placement(restarts.inventory, restarts.lookup).room)
 
 
-@_check(
+@check(
     "AVL-STA-008",
     "No cycle among webhooks, DNS and storage stops a cold start",
     severity="critical",
+    impact="observe",
     why="Components that need each other to start keep running, but do not recover once all their pods are gone.",
     remedy="Exclude DNS and storage pods from webhooks that depend on them.",
+    controls=REDUNDANCY,
     causes=[
         Cause(
             "cold-start-cycle",
@@ -393,12 +405,14 @@ def check_cold_start(cluster: Cluster, namespaces: list[str], judge: Judge) -> N
     judge.add(results)
 
 
-@_check(
+@check(
     "AVL-STA-009",
     "The registries still have the images of running workloads",
     severity="critical",
+    impact="observe",
     why="An image that was deleted from its registry starts only on nodes that have cached it.",
     remedy="Push the image again, and exclude images in use from the registry's retention policy.",
+    controls=REDUNDANCY,
     causes=[
         Cause(
             "image-deleted",

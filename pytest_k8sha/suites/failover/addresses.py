@@ -35,8 +35,6 @@ DECLARE = "declare it under `ranges` in the federation plan"
 LISTED = 3
 """The number of overlaps that a finding describes."""
 
-_check = partial(check, impact="observe", controls=NETWORK_CONTROLS)
-
 
 @dataclass(frozen=True)
 class Addressing:
@@ -89,13 +87,15 @@ def read_all(judge: Judge, overview: Overview, read: Callable[[Cluster], T]) -> 
     return results
 
 
-@_check(
+@check(
     "FLT-RNG-001",
     "The address ranges of connected clusters do not overlap",
     severity="high",
+    impact="observe",
     why="A cluster delivers packets for its own ranges locally, so they never reach the other cluster.",
     remedy="Move one cluster to unused ranges, which usually means rebuilding it, or connect the clusters through "
     "gateways that translate addresses.",
+    controls=NETWORK_CONTROLS,
     clusters=2,
     causes=[Cause("connected-ranges-overlap", "broken", "The address ranges of {object} overlap")],
     reads=["servicecidrs.networking.k8s.io"],
@@ -179,12 +179,14 @@ def _connecting_networks(
                 yield a.network, (*a.routed, *b.routed)
 
 
-@_check(
+@check(
     "FLT-RNG-002",
     "The ranges of a cluster's pods, Services and load balancers do not overlap",
     severity="high",
+    impact="observe",
     why="Once a pod and a Service get the same address, the pod's traffic goes to the Service.",
     remedy="Add a pool in an unused range, and move the pods or load balancers to it before you remove the old pool.",
+    controls=NETWORK_CONTROLS,
     causes=[
         Cause(
             "cluster-ranges-overlap",
@@ -226,12 +228,14 @@ def judge_each(judge: Judge, clusters: Mapping[str, Addressing]) -> None:
             judge.passed(label, f"no overlap between its {' and '.join(nouns)}")
 
 
-@_check(
+@check(
     "FLT-LBS-003",
     "Every load balancer has the address that it requests, and shares its address and port with no other",
     severity="high",
+    impact="observe",
     why="DNS records and firewalls name the requested address, and only one of two Services gets a shared port.",
     remedy="Request a free address in the way that the provider supports; some ignore spec.loadBalancerIP.",
+    controls=NETWORK_CONTROLS,
     causes=[
         Cause("load-balancer-address", "broken", "{object} {does|do} not have the intended address")
     ],

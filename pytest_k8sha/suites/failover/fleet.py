@@ -8,7 +8,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.identity import ClusterSubject
@@ -44,8 +43,6 @@ FLEET_CONTROLS = [
 READ_TIMEOUT = 20.0
 """Timeout in seconds for reading one cluster: long enough to tell a slow cluster from an unreachable one."""
 
-_check = partial(check, impact="observe", controls=FLEET_CONTROLS)
-
 
 def look(fleet: Fleet) -> Overview:
     """Reads the status of all clusters in parallel. A cluster that did not start counts as unreachable."""
@@ -58,12 +55,14 @@ def look(fleet: Fleet) -> Overview:
     return fleet_state
 
 
-@_check(
+@check(
     "FLT-API-001",
     "Every cluster of the fleet answers",
     severity="critical",
+    impact="observe",
     why="A cluster that does not answer goes unnoticed until the failover needs it.",
     remedy="Reach the server that the finding names with kubectl, and repair the network, the login or the cluster.",
+    controls=FLEET_CONTROLS,
     causes=[Cause("cluster-unreachable", "broken", "{object} {does|do} not respond")],
 )
 def check_reachable(fleet_overview: Overview, judge: Judge) -> None:
@@ -85,12 +84,14 @@ def answers(judge: Judge, fleet_state: Overview) -> None:
         judge.that(status.answers, _subject(status), seen=observation, code="unreachable")
 
 
-@_check(
+@check(
     "FLT-API-002",
     "Every API server responds within a second",
     severity="medium",
+    impact="observe",
     why="Controllers, deployments and a failover wait for each request.",
     remedy="Check the load of the API servers and the path to them.",
+    controls=FLEET_CONTROLS,
     causes=[Cause("cluster-slow", "hygiene", "The API of {object} responds slowly")],
 )
 def check_latency(fleet_overview: Overview, judge: Judge) -> None:
@@ -113,13 +114,15 @@ def quick(judge: Judge, fleet_state: Overview) -> None:
         judge.that(delay <= SLOW, _subject(status), seen=observation, code="high-latency")
 
 
-@_check(
+@check(
     "FLT-API-003",
     "The core components of every cluster are healthy",
     severity="critical",
+    impact="observe",
     why="A standby with a broken component cannot take over.",
     remedy="Repair the component that the finding names; `kubectl get --raw /readyz?verbose` shows the API server's "
     "own checks.",
+    controls=FLEET_CONTROLS,
     causes=[Cause("cluster-unhealthy", "broken", "{object} {has|have} unhealthy core components")],
 )
 def check_health(fleet_overview: Overview, judge: Judge) -> None:
@@ -140,13 +143,15 @@ def healthy(judge: Judge, fleet_state: Overview) -> None:
         judge.that(not status.failing, _subject(status), seen=summary, code=code)
 
 
-@_check(
+@check(
     "FLT-NOD-001",
     "Every node of every cluster is ready",
     severity="high",
+    impact="observe",
     why="A failover needs the capacity of nodes that are ready.",
     remedy="Read the conditions and events of the node (kubectl describe node). If it does not recover, add a node "
     "first, then drain and remove this one; data on its local volumes is lost with it.",
+    controls=FLEET_CONTROLS,
     causes=[Cause("nodes-not-ready", "broken", "{object} {has|have} nodes that are not ready")],
 )
 def check_nodes(fleet_overview: Overview, judge: Judge) -> None:
@@ -185,12 +190,14 @@ def ready(judge: Judge, fleet_state: Overview) -> None:
         judge.that(not status.not_ready, _subject(status), seen=observation, code=code)
 
 
-@_check(
+@check(
     "FLT-CRD-001",
     "The credentials of every context are valid for two weeks or more",
     severity="high",
+    impact="observe",
     why="Credentials can expire unnoticed, and a failover that needs them then fails.",
     remedy="Renew the certificate or the token of the context.",
+    controls=FLEET_CONTROLS,
     causes=[Cause("credentials-expire", "maintenance", "The credentials for {object} expire soon")],
 )
 def check_credentials(fleet_overview: Overview, judge: Judge) -> None:
@@ -223,14 +230,16 @@ def lasting(judge: Judge, fleet_state: Overview) -> None:
             judge.that(left >= SOON, _subject(status), seen=summary, code="credentials-expire")
 
 
-@_check(
+@check(
     "FLT-CRD-002",
     "The certificate of every API server is valid for two weeks or more",
     severity="high",
+    impact="observe",
     why="Once it has expired, every client that verifies it is locked out: nodes, pipelines and the failover.",
     remedy=(
         "Renew the serving certificate (`kubeadm certs renew apiserver`), and restart the API servers one at a time."
     ),
+    controls=FLEET_CONTROLS,
     causes=[Cause("certificate-expires")],
 )
 def check_certificates(fleet_overview: Overview, judge: Judge) -> None:
@@ -253,12 +262,14 @@ def certified(judge: Judge, fleet_state: Overview) -> None:
         judge.that(left >= SOON, _subject(status), seen=summary, code="certificate-expires")
 
 
-@_check(
+@check(
     "FLT-RBA-001",
     "Every context has the same permissions",
     severity="high",
+    impact="observe",
     why="An operator who fails over needs the same permissions in the other cluster as in this one.",
     remedy="Bind the same roles in every cluster; the table `rights` shows the differences.",
+    controls=FLEET_CONTROLS,
     clusters=2,
     causes=[
         Cause(
@@ -292,12 +303,14 @@ def alike(judge: Judge, fleet_state: Overview) -> None:
         )
 
 
-@_check(
+@check(
     "FLT-LBS-001",
     "Every load balancer has an address",
     severity="high",
+    impact="observe",
     why="Traffic cannot be sent to a load balancer without an address.",
     remedy="See the events of the Service, and the quota of the provider's addresses.",
+    controls=FLEET_CONTROLS,
     causes=[
         Cause(
             "load-balancer-pending",
@@ -332,12 +345,14 @@ def addressed(judge: Judge, fleet_state: Overview) -> None:
             )
 
 
-@_check(
+@check(
     "FLT-BAL-001",
     "The clusters have similar resource utilization",
     severity="medium",
+    impact="observe",
     why="A full cluster cannot take over the load of a lost one.",
     remedy="Move workloads, or add nodes to the fuller cluster.",
+    controls=FLEET_CONTROLS,
     clusters=2,
     causes=[
         Cause(
@@ -381,12 +396,14 @@ def balanced(judge: Judge, fleet_state: Overview) -> None:
         )
 
 
-@_check(
+@check(
     "FLT-IDN-001",
     "Every cluster name refers to a different cluster",
     severity="critical",
+    impact="observe",
     why="Two names for one cluster look like redundancy until that cluster is lost.",
     remedy="Correct the context that points to the wrong cluster.",
+    controls=FLEET_CONTROLS,
     clusters=2,
     causes=[
         Cause(

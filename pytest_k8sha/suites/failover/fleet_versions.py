@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.identity import ClusterSubject
@@ -18,16 +17,17 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
     from pytest_k8sha.rules.judge import Judge
 
-_check = partial(check, impact="observe", controls=FLEET_CONTROLS, causes=[Cause("version-skew")])
 
-
-@_check(
+@check(
     "FLT-VER-001",
     "The API servers are at most one minor version apart",
     severity="high",
+    impact="observe",
     why="A manifest that is written for one version may be refused by another when it is needed.",
     remedy="Upgrade the clusters together, and remove --emulated-version once an upgrade is complete.",
+    controls=FLEET_CONTROLS,
     clusters=2,
+    causes=[Cause("version-skew")],
 )
 def check_versions(fleet_overview: Overview, judge: Judge) -> None:
     """If a server emulates a version, that version counts."""
@@ -59,12 +59,15 @@ def current(judge: Judge, fleet_state: Overview) -> None:
         )
 
 
-@_check(
+@check(
     "FLT-VER-002",
     "Every kubelet is within the supported version skew of its API server",
     severity="high",
+    impact="observe",
     why="Outside of the supported skew it is untested whether pods start.",
     remedy="Drain and upgrade the nodes that are named, one at a time.",
+    controls=FLEET_CONTROLS,
+    causes=[Cause("version-skew")],
 )
 def check_kubelets(fleet_overview: Overview, judge: Judge) -> None:
     """The check fails when a kubelet is newer than its API server, or more than three minor versions

@@ -8,7 +8,6 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Sequence
-from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.identity import ClusterSubject
@@ -25,33 +24,33 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.multicluster.propagation import PropagationResult
     from pytest_k8sha.rules.judge import Judge
 
-_check = partial(
-    check,
-    impact="exercise",
-    controls=CHANGE_CONTROLS,
-    clusters=2,
-    causes=[Cause("changes-not-propagated")],
-)
 
-
-@_check(
+@check(
     "FLT-PRO-004",
     "A deleted object is gone from every cluster within five minutes",
     severity="medium",
+    impact="exercise",
     why="An object that is left behind keeps serving and costs money.",
     remedy="Delete it in the cluster that the finding names, and find out why its agent did not.",
+    controls=CHANGE_CONTROLS,
+    clusters=2,
+    causes=[Cause("changes-not-propagated")],
 )
 def check_removal(course: PropagationResult, judge: Judge) -> None:
     judge_arrival(judge, course, ["removal"])
 
 
-@_check(
+@check(
     "FLT-PRO-001",
     "A change reaches every cluster within five minutes",
     severity="high",
+    impact="exercise",
     why="Until then, a failover sends users to an old version. A cluster that is skipped keeps that version "
     "indefinitely.",
     remedy="Read the status that the engine reports for the cluster that the finding names, and check its agent there.",
+    controls=CHANGE_CONTROLS,
+    clusters=2,
+    causes=[Cause("changes-not-propagated")],
 )
 def judge_arrival(
     judge: Judge, course: PropagationResult, rounds: Sequence[str] = ("creation", "change")
@@ -107,12 +106,16 @@ def judge_arrival(
                     judge.inconclusive(subject, arrival.problem or description)
 
 
-@_check(
+@check(
     "FLT-PRO-002",
     "Every cluster has exactly the objects that are declared for it",
     severity="high",
+    impact="exercise",
     why="A cluster with the wrong number of replicas, or with a partially applied change, fails under load.",
     remedy="Compare the override or the placement of the engine with the object in the cluster that the finding names.",
+    controls=CHANGE_CONTROLS,
+    clusters=2,
+    causes=[Cause("changes-not-propagated")],
 )
 def judge_exactness(judge: Judge, course: PropagationResult) -> None:
     """Checks that the clusters are identical except for their overrides, and that those have the
@@ -143,12 +146,16 @@ def judge_exactness(judge: Judge, course: PropagationResult) -> None:
         judge.that(not own_drift, ClusterSubject(name), seen=description, code=f"drift:{keys}")
 
 
-@_check(
+@check(
     "FLT-PRO-003",
     "No controller reverts a change that has reached a cluster",
     severity="high",
+    impact="exercise",
     why="Two controllers that manage the same field undo each other's changes, often unnoticed.",
     remedy="The managedFields of the object name the last writer; let only one of the controllers manage the object.",
+    controls=CHANGE_CONTROLS,
+    clusters=2,
+    causes=[Cause("changes-not-propagated")],
 )
 def judge_steadiness(judge: Judge, course: PropagationResult) -> None:
     """Checks that no change was reverted after it arrived.

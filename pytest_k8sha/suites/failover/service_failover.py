@@ -11,7 +11,6 @@ other service, ``no_ledger`` says why not, and only reads are judged.
 from __future__ import annotations
 
 from dataclasses import replace
-from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
@@ -42,10 +41,6 @@ DRILL_CONTROLS = [
     "DORA:25",
 ]
 
-_check = partial(check, impact="disrupt", controls=DRILL_CONTROLS, clusters=2)
-
-_failover_check = partial(_check, causes=[Cause("failover-fails")])
-
 
 def require_ledger(no_ledger: str) -> None:
     """Raises `NotEvaluated` for a service that takes no writes."""
@@ -61,12 +56,16 @@ def skip_data_loss(judge: Judge, trial: Trial) -> None:
     )
 
 
-@_failover_check(
+@check(
     "FLT-LOS-001",
     "When a whole cluster is lost, users are served again in time, with their data",
     severity="critical",
+    impact="disrupt",
     why="Until a standby has taken over once, you do not know whether it can, or how long that takes.",
     remedy="Read the status and the health checks of the mechanism, and fix what kept it from failing over.",
+    controls=DRILL_CONTROLS,
+    clusters=2,
+    causes=[Cause("failover-fails")],
 )
 def check_cluster_loss(failover: DrillEnvironment, cluster_lost: Trial, judge: Judge) -> None:
     """The check fails when the outage exceeds `rto`, either after the fault or after the cluster
@@ -79,13 +78,17 @@ def check_cluster_loss(failover: DrillEnvironment, cluster_lost: Trial, judge: J
     served_again(judge, cluster_lost, failover.plan.objectives)
 
 
-@_failover_check(
+@check(
     "FLT-LOS-002",
     "When the API servers of a cluster are lost, users are served again in time, with their data",
     severity="critical",
+    impact="disrupt",
     why="A health check that only reaches a process, a cache or a load balancer does not detect that the Kubernetes "
     "API is down.",
     remedy="Make the health check do what users do: a read, or better a write, that reaches the data store.",
+    controls=DRILL_CONTROLS,
+    clusters=2,
+    causes=[Cause("failover-fails")],
 )
 def check_api_server_loss(failover: DrillEnvironment, servers_lost: Trial, judge: Judge) -> None:
     """The check fails when the outage exceeds `rto`, either after the fault or after the cluster
@@ -95,12 +98,16 @@ def check_api_server_loss(failover: DrillEnvironment, servers_lost: Trial, judge
     served_again(judge, servers_lost, failover.plan.objectives)
 
 
-@_failover_check(
+@check(
     "FLT-LOS-003",
     "When the service in a cluster is lost, users are served again in time, with their data",
     severity="critical",
+    impact="disrupt",
     why="A cluster may be healthy while the service in it is not: a process that hangs still accepts connections.",
     remedy="Make the health check require a response from the service, not only a connection.",
+    controls=DRILL_CONTROLS,
+    clusters=2,
+    causes=[Cause("failover-fails")],
 )
 def check_service_loss(failover: DrillEnvironment, workload_lost: Trial, judge: Judge) -> None:
     """The check fails when the outage exceeds `rto`, either after the fault or after the cluster
@@ -110,12 +117,16 @@ def check_service_loss(failover: DrillEnvironment, workload_lost: Trial, judge: 
     served_again(judge, workload_lost, failover.plan.objectives)
 
 
-@_failover_check(
+@check(
     "FLT-PTH-001",
     "When the network to a cluster is lost, users are served again in time, with their data",
     severity="critical",
+    impact="disrupt",
     why="A cluster that no client reaches reports itself healthy and refuses nothing: requests time out.",
     remedy="Run health checks from where the users are, and take a cluster that does not answer out of service.",
+    controls=DRILL_CONTROLS,
+    clusters=2,
+    causes=[Cause("failover-fails")],
 )
 def check_network_loss(failover: DrillEnvironment, path_lost: Trial, judge: Judge) -> None:
     """The check fails when the outage exceeds `rto`, either after the fault or after the cluster
@@ -125,12 +136,16 @@ def check_network_loss(failover: DrillEnvironment, path_lost: Trial, judge: Judg
     served_again(judge, path_lost, failover.plan.objectives)
 
 
-@_failover_check(
+@check(
     "FLT-PTH-002",
     "When a cluster receives requests but its replies are lost, users are served again in time, with their data",
     severity="high",
+    impact="disrupt",
     why="A one-way network partition looks different from each side, and each may wait for the other.",
     remedy="Let a single arbiter decide which member serves, and let a member that loses contact stop by itself.",
+    controls=DRILL_CONTROLS,
+    clusters=2,
+    causes=[Cause("failover-fails")],
 )
 def check_reply_loss(failover: DrillEnvironment, answers_lost: Trial, judge: Judge) -> None:
     """The check fails when the outage exceeds `rto`, either after the fault or after the cluster
@@ -186,13 +201,16 @@ def served_again(judge: Judge, trial: Trial, goals: Objectives) -> None:
         little_lost(judge, trial, goals)
 
 
-@_check(
+@check(
     "FLT-DAT-001",
     "A failover loses no more writes than the RPO allows, and corrupts no data",
     severity="critical",
+    impact="disrupt",
     why="Customers notice when acknowledged data are gone.",
     remedy="Acknowledge a write only when the standby has it, or let the standby take over only when it has every "
     "write.",
+    controls=DRILL_CONTROLS,
+    clusters=2,
     causes=[Cause("failover-loses-data")],
 )
 def check_data_loss(failover: DrillEnvironment, workload_lost: Trial, judge: Judge) -> None:
@@ -248,13 +266,17 @@ def little_lost(judge: Judge, trial: Trial, goals: Objectives) -> None:
         )
 
 
-@_failover_check(
+@check(
     "FLT-ERR-001",
     "A failover costs users no more errors than the objective allows",
     severity="high",
+    impact="disrupt",
     why="Users can still get errors after a failover has completed, because of caches, connections and retries.",
     remedy="Close the connections to the lost cluster, and shorten the time for which clients and resolvers cache its "
     "address.",
+    controls=DRILL_CONTROLS,
+    clusters=2,
+    causes=[Cause("failover-fails")],
 )
 def check_error_rate(failover: DrillEnvironment, cluster_lost: Trial, judge: Judge) -> None:
     """The check stops the whole cluster, and fails when more than `errors` of the requests in a
@@ -297,13 +319,16 @@ def few_errors(judge: Judge, trial: Trial, goals: Objectives) -> None:
                 judge.inconclusive(operation, f"{summary}: too many samples were missed to tell")
 
 
-@_check(
+@check(
     "FLT-FNC-001",
     "Two clusters never write at the same time",
     severity="critical",
+    impact="disrupt",
     why="With two writers (split brain), the data diverge: one side's writes are lost, or both are mixed and the "
     "correct state is unknown.",
     remedy="Fence the old writer: its write lease must expire, by its own clock, before the new writer starts.",
+    controls=DRILL_CONTROLS,
+    clusters=2,
     causes=[
         Cause(
             "split-brain",
@@ -394,12 +419,15 @@ def _find_overlaps(trial: Trial, acks: list[AcknowledgedWrite]) -> list[str]:
     return overlaps
 
 
-@_check(
+@check(
     "FLT-DAT-002",
     "Data written during a failover survives the failback",
     severity="critical",
+    impact="disrupt",
     why="The old cluster comes back with old data: a failback without a copy loses every write since the failover.",
     remedy="Bring the cluster up to date before it serves again.",
+    controls=DRILL_CONTROLS,
+    clusters=2,
     causes=[Cause("failover-loses-data")],
 )
 def check_failback(workload_lost: Trial, judge: Judge) -> None:

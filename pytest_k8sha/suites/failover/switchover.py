@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import NotEvaluated
@@ -27,8 +26,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.failover.scenarios.trial import Trial
     from pytest_k8sha.rules.judge import Judge
 
-_check = partial(check, impact="disrupt", controls=DRILL_CONTROLS, clusters=2)
-
 
 def _require_standby(trial: Trial) -> None:
     """Raises `NotEvaluated` if the recorded requests cannot show which member is active."""
@@ -38,12 +35,15 @@ def _require_standby(trial: Trial) -> None:
         )
 
 
-@_check(
+@check(
     "FLT-FLP-001",
     "A network that flaps moves users at most once, and costs them no data",
     severity="high",
+    impact="disrupt",
     why="Each failover costs errors; a mechanism that follows every flap turns an unstable link into an outage.",
     remedy="Give the mechanism a cooldown, and a number of failovers after which an operator has to decide.",
+    controls=DRILL_CONTROLS,
+    clusters=2,
     causes=[
         Cause(
             "failover-flaps",
@@ -101,12 +101,15 @@ def _judge_single_failover(judge: Judge, trial: Trial, objectives: Objectives) -
         judge.passed("a second failover", observation)
 
 
-@_check(
+@check(
     "FLT-SWI-001",
     "A switchover to an unhealthy cluster is refused, and the service stays available",
     severity="critical",
+    impact="disrupt",
     why="A switchover that is requested in a hurry must not turn a partial outage into a total one.",
     remedy="Let the mechanism check the target at the moment of the switchover, and refuse it.",
+    controls=DRILL_CONTROLS,
+    clusters=2,
     causes=[Cause("switchover-fails")],
 )
 def check_unhealthy_target(failover: DrillEnvironment, switched: Trial, judge: Judge) -> None:
@@ -145,12 +148,15 @@ def unhealthy_target_refused(judge: Judge, trial: Trial, well: Trial, goals: Obj
     within(judge, subject, trial.recovery(), goals.pause, remedy, name=trial.second)
 
 
-@_check(
+@check(
     "FLT-SWI-002",
     "A planned switchover moves every user in time, and loses nothing",
     severity="high",
+    impact="disrupt",
     why="A mechanism that reports success but does nothing goes unnoticed until it is needed.",
     remedy="Let the mechanism check the traffic after a switchover, and not only its own request.",
+    controls=DRILL_CONTROLS,
+    clusters=2,
     causes=[Cause("switchover-fails")],
 )
 def check_switchover(failover: DrillEnvironment, switched: Trial, judge: Judge) -> None:
@@ -164,12 +170,15 @@ def check_switchover(failover: DrillEnvironment, switched: Trial, judge: Judge) 
     moved(judge, switched, failover.plan.objectives)
 
 
-@_check(
+@check(
     "FLT-SWI-003",
     "A drained cluster serves no requests, and users hardly notice",
     severity="high",
+    impact="disrupt",
     why="Maintenance is a failover that can be rehearsed every month; if it disrupts users, it gets postponed.",
     remedy="Let requests in flight finish, and send new ones elsewhere.",
+    controls=DRILL_CONTROLS,
+    clusters=2,
     causes=[Cause("switchover-fails")],
 )
 def check_drain(failover: DrillEnvironment, judge: Judge) -> None:

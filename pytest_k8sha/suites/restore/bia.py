@@ -6,7 +6,7 @@ They are compared with each other, with the recovery strategy, and with measured
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial, reduce
+from functools import reduce
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -32,7 +32,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.continuity.bia import Bia
     from pytest_k8sha.rules.judge import Judge
 
-_check = partial(check, impact="observe", controls=CONTINUITY)
 
 _DAY = 86400
 _MAX_MEASUREMENT_DAYS = 365
@@ -50,12 +49,14 @@ def loaded(path: Path | None) -> Bia:
     return impact.load(path)
 
 
-@_check(
+@check(
     "RST-BIA-001",
     "No service promises to recover sooner than its dependencies",
     severity="high",
+    impact="observe",
     why="A service with an RTO of 15 minutes is down for four hours if its database takes four hours to recover.",
     remedy="Speed up the recovery of the dependency, or relax the objective.",
+    controls=CONTINUITY,
     causes=[
         Cause("objectives-not-feasible"),
         Cause(
@@ -127,12 +128,14 @@ def fitting(judge: Judge, bia: Bia) -> None:
     judge.table("tiers", rows)
 
 
-@_check(
+@check(
     "RST-BIA-002",
     "The recovery strategy of each service can meet its objectives",
     severity="high",
+    impact="observe",
     why="No backup restores in five minutes; such an objective needs a standby.",
     remedy="Choose a faster strategy, or relax the objective.",
+    controls=CONTINUITY,
     causes=[Cause("objectives-not-feasible")],
 )
 def check_strategies(restore_plan: Plan, judge: Judge) -> None:
@@ -189,12 +192,14 @@ def _judge_scenarios(
         )
 
 
-@_check(
+@check(
     "RST-BIA-003",
     "The recoveries that earlier runs measured meet the strictest objective",
     severity="high",
+    impact="observe",
     why="An objective is met when it was measured, not when it was written down.",
     remedy="Rehearse the recovery until it meets the objective, or relax the objective.",
+    controls=CONTINUITY,
     causes=[Cause("objectives-missed")],
 )
 def check_measured_recoveries(restore_plan: Plan, judge: Judge) -> None:
@@ -275,12 +280,14 @@ def _report_if_outdated(
         judge.inconclusive(ObjectRef.for_name(quantity), reason)
 
 
-@_check(
+@check(
     "RST-BIA-004",
     "The availability computed from measured recoveries meets its objective",
     severity="medium",
+    impact="observe",
     why="Three nines allow 43 minutes of downtime a month; a single one-hour restore exceeds that.",
     remedy="Recover faster, fail less often, or relax the objective.",
+    controls=CONTINUITY,
     causes=[Cause("objectives-missed")],
 )
 def check_availability(restore_plan: Plan, judge: Judge) -> None:

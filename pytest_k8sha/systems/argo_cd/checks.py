@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
@@ -27,8 +26,6 @@ MAX_STATUS_AGE = 2 * 86400
 
 _GENERATE_ON_DEMAND = {"pullRequest", "scmProvider", "plugin", "matrix", "merge"}
 """Generators that may rightly have no result, such as when no pull request is open."""
-
-_check = partial(check, impact="observe", controls=CHANGE_CONTROLS, requires=REQUIRES)
 
 
 def _applications(application_set: Object, scope: Scope) -> Iterator[Problem]:
@@ -82,12 +79,15 @@ def _settings(application_set: Object, scope: Scope) -> Iterator[Finding]:
         )
 
 
-@_check(
+@check(
     "FLT-ACD-001",
     "Every ApplicationSet can generate its Applications as it is written",
     severity="high",
+    impact="observe",
     why="The API server accepts a template whose parameters are never replaced.",
     remedy="Correct the object as the finding describes.",
+    controls=CHANGE_CONTROLS,
+    requires=REQUIRES,
     causes=[
         Cause(
             "argo-cd-setting-without-effect",
@@ -104,12 +104,15 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
     judge_objects(judge, cluster, {(GROUP, "ApplicationSet"): _settings}, "ApplicationSet")
 
 
-@_check(
+@check(
     "FLT-ACD-002",
     "Every ApplicationSet has Applications, and each of them is synced and healthy",
     severity="high",
+    impact="observe",
     why="A cluster that misses a change serves an old version after a failover.",
     remedy="Read the conditions of the ApplicationSet, and of the Application that the finding names.",
+    controls=CHANGE_CONTROLS,
+    requires=REQUIRES,
     causes=[
         Cause(
             "argo-cd-not-propagating", "broken", "{object} {is|are} not up to date or not healthy"

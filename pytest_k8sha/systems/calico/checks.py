@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.objects import is_ready
@@ -35,15 +34,16 @@ if TYPE_CHECKING:
 
 REQUIRES = ["kind:ippools.crd.projectcalico.org"]
 
-_redundancy_check = partial(check, impact="observe", controls=REDUNDANCY, requires=REQUIRES)
 
-
-@_redundancy_check(
+@check(
     "AVL-CAL-001",
     "Calico's IP pools, BGP peers and Typha are configured so that pods get addresses and routes",
     severity="high",
+    impact="observe",
     why="The API server accepts pools and peers that Calico cannot use, and a relabelled node loses its peers.",
     remedy="Correct the object as the finding describes.",
+    controls=REDUNDANCY,
+    requires=REQUIRES,
     causes=[
         Cause(
             "calico-misconfigured",
@@ -133,12 +133,15 @@ def bgp_status(status: Object) -> Finding:
     return Finding.that(not down, status, observation, remedy=remedy, code="bgp-session-down")
 
 
-@_redundancy_check(
+@check(
     "AVL-CAL-002",
     "Calico's agents are ready, its operator is not degraded, and its BGP sessions are established",
     severity="high",
+    impact="observe",
     why="The pods on a node keep running without the agent, but its routes and policies are no longer updated.",
     remedy="Read the log of the component that the finding names.",
+    controls=REDUNDANCY,
+    requires=REQUIRES,
     causes=[Cause("calico-unhealthy", "broken", "Calico reports a problem for {object}")],
 )
 def check_status(cluster: Cluster, judge: Judge) -> None:

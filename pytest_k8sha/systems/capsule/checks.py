@@ -2,7 +2,6 @@
 
 import re
 from collections.abc import Iterator
-from functools import partial
 from itertools import islice
 
 from pytest_k8sha.extension import (
@@ -27,16 +26,16 @@ ALL_USERS = ("system:authenticated", "system:unauthenticated", "system:serviceac
 _INNERMOST_GROUP = re.compile(r"\((?:\?\w*:?)?([^()]*)\)([?*+]?)")
 _MAX_ALTERNATIVES = 256
 
-_check = partial(resource_check, api_version=API_VERSION, controls=controls.NAMESPACE_INTEGRITY)
 
-
-@_check(
+@resource_check(
     "TEN-CAP-001",
     "The owners of a Capsule Tenant cannot get past its limits",
+    api_version=API_VERSION,
     kind="Tenant",
     severity="medium",
     why="Owners create and patch their own namespaces. What the Tenant does not fix or count in total is up to them.",
     remedy="Change the Tenant as the finding describes; Capsule reverts changes to the objects that it generates.",
+    controls=controls.NAMESPACE_INTEGRITY,
     causes=[
         Cause(
             "capsule-tenant-not-bounded",
@@ -199,13 +198,15 @@ def _not_ready(obj: Object) -> Iterator[Problem]:
         )
 
 
-@_check(
+@resource_check(
     "TEN-CAP-002",
     "Capsule has applied each Tenant to all of its namespaces",
+    api_version=API_VERSION,
     kind="Tenant",
     severity="high",
     why="A namespace that Capsule could not reconcile keeps running without the tenant's quota and policies.",
     remedy="Resolve the error in the condition, and check that Capsule's controller runs.",
+    controls=controls.NAMESPACE_INTEGRITY,
     needs_status=True,
     causes=[Cause("capsule-not-applied", "broken", "Capsule has not applied {object}")],
 )
@@ -222,14 +223,16 @@ def check_status(tenant: Object) -> Iterator[Problem]:
             yield Problem(message, f"namespace-not-ready:{space['name']}")
 
 
-@_check(
+@resource_check(
     "TEN-CAP-003",
     "Capsule's webhook confines each user who may create and patch namespaces",
+    api_version=API_VERSION,
     kind="CapsuleConfiguration",
     severity="high",
     why="Capsule lets its users patch every namespace of the cluster, and relies on its webhook to refuse the ones "
     "outside their tenant.",
     remedy="Change the values of Capsule's chart as the finding describes.",
+    controls=controls.NAMESPACE_INTEGRITY,
     causes=[
         Cause(
             "capsule-users-not-confined",
@@ -277,13 +280,15 @@ def check_configuration(configuration: Object) -> Iterator[Problem]:
             yield Problem(message, "webhook-fails-open", field, remedy=remedy)
 
 
-@_check(
+@resource_check(
     "TEN-CAP-004",
     "Capsule has copied the objects of each GlobalTenantResource to its tenants",
+    api_version=API_VERSION,
     kind="GlobalTenantResource",
     severity="high",
     why="It distributes NetworkPolicies and LimitRanges. If that fails, the Tenant is still reported ready.",
     remedy="Resolve the error in the status; often the replication's service account lacks a permission.",
+    controls=controls.NAMESPACE_INTEGRITY,
     needs_status=True,
     causes=[Cause("capsule-not-applied")],
 )

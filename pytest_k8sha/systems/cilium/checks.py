@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
@@ -32,15 +31,16 @@ if TYPE_CHECKING:
 
 REQUIRES = ["kind:ciliumnodes.cilium.io"]
 
-_redundancy_check = partial(check, impact="observe", controls=REDUNDANCY, requires=REQUIRES)
 
-
-@_redundancy_check(
+@check(
     "AVL-CIL-001",
     "Cilium's agents and operator can start with their current settings",
     severity="high",
+    impact="observe",
     why="An agent reads its settings when it starts, so a mistake shows only at the next upgrade or on a new node.",
     remedy="Correct the setting as the finding describes.",
+    controls=REDUNDANCY,
+    requires=REQUIRES,
     causes=[
         Cause(
             "cilium-cannot-start",
@@ -69,12 +69,15 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
                 judge_object(judge, workload, scope, rule)
 
 
-@_redundancy_check(
+@check(
     "AVL-CIL-002",
     "Every node of Cilium has a ready agent and addresses, and every pod on it has a ready endpoint",
     severity="high",
+    impact="observe",
     why="The pods on such a node keep running, but new ones get no network, or no policy applies to them.",
     remedy="Read the log of the node's agent.",
+    controls=REDUNDANCY,
+    requires=REQUIRES,
     causes=[
         Cause("cilium-node-unhealthy", "broken", "Cilium does not serve every pod on {object}")
     ],
@@ -145,12 +148,15 @@ def check_policies(cluster: Cluster, judge: Judge) -> None:
         judge_object(judge, policy, scope, policy_rules.policy_mistakes, also=[UNUSED_POLICY])
 
 
-@_redundancy_check(
+@check(
     "FLT-CIL-001",
     "The annotations of every global Service of Cilium have an effect",
     severity="high",
+    impact="observe",
     why="Cilium ignores an annotation that it cannot use, and requests then fail with the pods of their own cluster.",
     remedy="Correct the annotation as the finding describes.",
+    controls=REDUNDANCY,
+    requires=REQUIRES,
     causes=[
         Cause("cilium-mesh-not-shared", "loss", "{object} cannot fail over within the Cilium mesh")
     ],
@@ -164,12 +170,15 @@ def check_global_services(cluster: Cluster, judge: Judge) -> None:
         judge_object(judge, service, scope, cluster_mesh.service_mistakes)
 
 
-@_redundancy_check(
+@check(
     "FLT-CIL-002",
     "The clusters of a Cilium mesh have unique names and IDs, and share their global Services",
     severity="high",
+    impact="observe",
     why="Clusters with the same ID do not connect, and a Service that is global in only one cluster cannot fail over.",
     remedy="Give each cluster its own name and ID, and create each global Service in at least two clusters.",
+    controls=REDUNDANCY,
+    requires=REQUIRES,
     clusters=2,
     causes=[Cause("cilium-mesh-not-shared")],
     reads=["daemonsets.apps", "deployments.apps"],

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands
@@ -22,22 +21,22 @@ The etcd mixin alerts at 80 % in one rule and at 95 % in another."""
 _MIB = 2**20
 _MEMBER_RULE = "each member of etcd answers, votes, and reports the same leader and the same members as the others"
 
-_check = partial(check, impact="observe", requires=["etcd:reachable"])
-
 
 def answered(looks: list[Look]) -> bool:
     """Returns whether any member returned its status. If none did, this machine cannot reach etcd."""
     return any(reply.status for reply in looks)
 
 
-@_check(
+@check(
     "AVL-ETC-001",
     "Every member of etcd answers and votes, and all members agree on the leader and the member list",
     severity="critical",
+    impact="observe",
     why="A member that lags, is isolated or is dead goes unnoticed until the next member fails, and then etcd "
     "accepts no write.",
     remedy="Check the member that the finding names; replace a member that cannot be repaired.",
     controls=control_sets.REDUNDANCY,
+    requires=["etcd:reachable"],
     causes=[
         Cause(
             "etcd-unhealthy", "broken", "etcd of {object} has an unhealthy member", object="cluster"
@@ -151,14 +150,16 @@ def _describe(reply: Look) -> str:
     return f"{status.version}, {role} in term {status.term}, index {status.index}"
 
 
-@_check(
+@check(
     "AVL-ETC-002",
     "etcd has three or more voting members, and an odd number of them",
     severity="high",
+    impact="observe",
     why="A cluster of two members loses its quorum with either of them, and a learner does not vote: neither adds "
     "redundancy.",
     remedy="Run three or five voting members, in different zones. Add one at a time, as a learner first.",
     controls=control_sets.REDUNDANCY,
+    requires=["etcd:reachable"],
     causes=[
         Cause(
             "etcd-member-count",
@@ -178,15 +179,17 @@ def check_voters(cluster: Cluster, judge: Judge) -> None:
         judge.add(judge_voters(members))
 
 
-@_check(
+@check(
     "AVL-ETC-003",
     "etcd raises no alarm, and no member has nearly used up its storage quota",
     severity="critical",
+    impact="observe",
     why="An etcd without space rejects every write: no pod is replaced and no Lease renewed until an operator "
     "frees space.",
     remedy="Take a snapshot, compact, defragment one member at a time, and disarm the alarm; then find the objects "
     "that filled the store.",
     controls=control_sets.CAPACITY,
+    requires=["etcd:reachable"],
     causes=[
         Cause(
             "etcd-out-of-space",

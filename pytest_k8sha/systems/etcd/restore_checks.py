@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
@@ -38,8 +37,6 @@ ANEW = (
     "a copy of the data folder is not a snapshot"
 )
 """The remedy for a damaged snapshot."""
-
-_drill_check = partial(check, impact="disrupt", controls=CLUSTER_RESTORE, requires=["storage:etcd"])
 
 
 @check(
@@ -154,13 +151,16 @@ def current(judge: Judge, cluster: Cluster, snapshot: ExaminedSnapshot, plan: Et
     check_age(judge, f"{name}: age", content_time, now, plan.max_age, remedy, name=name)
 
 
-@_drill_check(
+@check(
     "RST-ETC-003",
     "After a restore, every etcd member holds every key as it was",
     severity="critical",
+    impact="disrupt",
     why="A member that was restored alone serves different data from the others, and each read depends on the member "
     "that answers.",
     remedy="Restore every member from the same snapshot, as one new cluster.",
+    controls=CLUSTER_RESTORE,
+    requires=["storage:etcd"],
     causes=[
         Cause(
             "etcd-restore-fails",
@@ -212,12 +212,15 @@ def equal(judge: Judge, drill: Drill) -> None:
         )
 
 
-@_drill_check(
+@check(
     "RST-ETC-004",
     "After a restore of etcd, watches from before the disaster end with an error",
     severity="critical",
+    impact="disrupt",
     why="When revisions are used twice, every informer stays at the old state, without an event and without an error.",
     remedy="Restore with `--bump-revision 1000000000 --mark-compacted`.",
+    controls=CLUSTER_RESTORE,
+    requires=["storage:etcd"],
     causes=[Cause("etcd-restore-fails")],
 )
 def check_watches_end(etcd_drill: Drill, judge: Judge) -> None:
@@ -264,12 +267,15 @@ def ahead(judge: Judge, drill: Drill) -> None:
         )
 
 
-@_drill_check(
+@check(
     "RST-ETC-005",
     "After a restore of etcd, every API server returns the same lists, from etcd and from its watch cache",
     severity="high",
+    impact="disrupt",
     why="An API server that was not restarted serves stale data from its cache, and controllers act on it.",
     remedy="Restart every API server after the restore.",
+    controls=CLUSTER_RESTORE,
+    requires=["storage:etcd"],
     causes=[Cause("etcd-restore-fails")],
 )
 def check_list_consistency(etcd_drill: Drill, judge: Judge) -> None:
@@ -300,12 +306,15 @@ def agreeing(judge: Judge, drill: Drill) -> None:
             judge.passed("lists", summary)
 
 
-@_drill_check(
+@check(
     "RST-ETC-006",
     "After a restore of etcd, workloads run and new ones start",
     severity="high",
+    impact="disrupt",
     why="An API server that answers is not a working cluster: the controllers and the scheduler must recover as well.",
     remedy="Restart the controller managers and the schedulers after the restore.",
+    controls=CLUSTER_RESTORE,
+    requires=["storage:etcd"],
     causes=[Cause("etcd-restore-fails")],
 )
 def check_workloads_recover(etcd_drill: Drill, judge: Judge) -> None:
@@ -382,12 +391,15 @@ def _pod_timed_out(error: K8shaError | None) -> bool:
     )
 
 
-@_drill_check(
+@check(
     "RST-ETC-007",
     "A restore of etcd loses no more than the objective allows, and alters nothing",
     severity="critical",
+    impact="disrupt",
     why="Writes after the snapshot are lost, and only a measurement shows how many.",
     remedy="Take snapshots more often.",
+    controls=CLUSTER_RESTORE,
+    requires=["storage:etcd"],
     causes=[
         Cause(
             "etcd-restore-misses-objective",
@@ -437,12 +449,15 @@ def little_lost(judge: Judge, drill: Drill, objectives: Objectives) -> None:
         )
 
 
-@_drill_check(
+@check(
     "RST-ETC-008",
     "A restore of etcd meets the recovery time objective",
     severity="high",
+    impact="disrupt",
     why="A recovery time that was never measured is only a guess.",
     remedy="Rehearse the restore until it meets the objective, or change the objective.",
+    controls=CLUSTER_RESTORE,
+    requires=["storage:etcd"],
     causes=[Cause("etcd-restore-misses-objective")],
 )
 def check_recovery_time(etcd_drill: Drill, restore_plan: Plan, judge: Judge) -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from functools import partial
 from itertools import combinations, product
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -36,8 +35,6 @@ _ZONE_FLAGS = (
     "azure-resource-group",
 )
 """Two controllers with different values for one of these flags write to different zones."""
-
-_check = partial(check, impact="observe", controls=NETWORK_CONTROLS)
 
 
 @dataclass(frozen=True)
@@ -88,12 +85,14 @@ def _publishers(judge: Judge, overview: Overview) -> list[Publisher]:
     return publishers
 
 
-@_check(
+@check(
     "FLT-XDN-001",
     "external-dns runs, and the records that it is asked to publish are valid",
     severity="high",
+    impact="observe",
     why="external-dns only logs a record that it ignores or that the provider rejects, and the old record stays.",
     remedy="Correct the annotation or the DNSEndpoint, and see the log of external-dns.",
+    controls=NETWORK_CONTROLS,
     causes=[
         Cause(
             "external-dns-record-invalid",
@@ -130,12 +129,14 @@ def check_records(cluster: Cluster, judge: Judge) -> None:
             judge_mistakes(judge, obj, object_mistakes(obj, scope))
 
 
-@_check(
+@check(
     "FLT-XDN-002",
     "Clusters that share a DNS zone have their own owner ids, and their own records for a shared name",
     severity="critical",
+    impact="observe",
     why="Clusters with one owner id delete each other's records. Without set identifiers, a name leads to one cluster.",
     remedy=f"{PER_CLUSTER.capitalize()}.",
+    controls=NETWORK_CONTROLS,
     clusters=2,
     causes=[Cause("external-dns-clusters-conflict", "loss", "The DNS records conflict: {object}")],
     reads=["deployments.apps"],
@@ -277,12 +278,14 @@ def _conflicts(first: Record, second: Record) -> Iterator[tuple[str, str]]:
         )
 
 
-@_check(
+@check(
     "FLT-XDN-003",
     "The TTL of every name that fails over is shorter than the RTO",
     severity="high",
+    impact="observe",
     why="Clients keep the address of a lost cluster for as long as the TTL allows.",
     remedy="Set the annotation ttl, or recordTTL, to a third of the RTO or less, which leaves time to detect the loss.",
+    controls=NETWORK_CONTROLS,
     causes=[Cause("external-dns-ttl-too-long", "loss", "The TTL of {object} exceeds the RTO")],
 )
 def check_ttl(fleet_overview: Overview, _k8sha: Session, judge: Judge) -> None:

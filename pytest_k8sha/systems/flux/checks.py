@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.durations import seconds
@@ -24,8 +23,6 @@ REQUIRES = [f"kind:kustomizations.{KUSTOMIZE}"]
 
 MAX_DELAY = 3600
 """Seconds that a reconciliation may wait for a worker and for its health checks."""
-
-_check = partial(check, impact="observe", controls=CHANGE_CONTROLS, requires=REQUIRES)
 
 
 def _reconciled(obj: Object, _: Scope) -> Iterator[Problem]:
@@ -61,12 +58,15 @@ def _require_recent_reconciliation(obj: Object) -> None:
         require_recent(latest, 2 * interval + MAX_DELAY, "it was last reconciled")
 
 
-@_check(
+@check(
     "FLT-FLX-001",
     "Flux can apply every Kustomization and HelmRelease as it is written",
     severity="high",
+    impact="observe",
     why="Flux accepts dependencies that are never met, and two Kustomizations for the same cluster.",
     remedy="Correct the object as the finding describes.",
+    controls=CHANGE_CONTROLS,
+    requires=REQUIRES,
     causes=[
         Cause(
             "flux-setting-without-effect",
@@ -82,12 +82,15 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
     judge_objects(judge, cluster, RULES, "Kustomization or HelmRelease")
 
 
-@_check(
+@check(
     "FLT-FLX-002",
     "Every Kustomization, HelmRelease and GitRepository of Flux is ready and not suspended",
     severity="high",
+    impact="observe",
     why="A cluster that misses a change serves an old version after a failover.",
     remedy="Read the events of the object: flux events --for KIND/NAME.",
+    controls=CHANGE_CONTROLS,
+    requires=REQUIRES,
     causes=[
         Cause("flux-not-propagating", "broken", "{object} {is|are} not up to date or not healthy")
     ],

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.taints import admits
@@ -32,8 +31,6 @@ if TYPE_CHECKING:
 REQUIRES = [f"kind:propagationpolicies.{POLICY}"]
 _HAVE_HEALTH = {"Deployment", "StatefulSet", "DaemonSet"}
 """Other kinds may have no health interpreter. Before Karmada 1.12, their health then stays Unknown."""
-
-_check = partial(check, impact="observe", controls=CHANGE_CONTROLS, requires=REQUIRES)
 
 
 def _member_problems(member: Object, _: Scope) -> Iterator[Problem]:
@@ -162,12 +159,15 @@ def _evicts(taint_spec: Object, policy: Object) -> bool:
     )
 
 
-@_check(
+@check(
     "FLT-KMD-001",
     "Karmada can carry out every policy as it is written",
     severity="high",
+    impact="observe",
     why="Karmada accepts weights that it ignores, and failover settings that leave no cluster to fail over to.",
     remedy="Correct the policy as the finding describes.",
+    controls=CHANGE_CONTROLS,
+    requires=REQUIRES,
     causes=[
         Cause(
             "karmada-setting-without-effect",
@@ -181,12 +181,15 @@ def check_policies(cluster: Cluster, judge: Judge) -> None:
     judge_objects(judge, cluster, RULES, "policy of Karmada")
 
 
-@_check(
+@check(
     "FLT-KMD-002",
     "Every Karmada member is ready, and every binding is scheduled, applied and healthy",
     severity="high",
+    impact="observe",
     why="A cluster that misses a change serves an old version after a failover.",
     remedy="Read status.aggregatedStatus of the binding; it has the error of each cluster.",
+    controls=CHANGE_CONTROLS,
+    requires=REQUIRES,
     causes=[
         Cause(
             "karmada-not-propagating", "broken", "{object} {is|are} not up to date or not healthy"
@@ -216,12 +219,15 @@ def check_status(cluster: Cluster, judge: Judge) -> None:
     )
 
 
-@_check(
+@check(
     "FLT-KMD-003",
     "A ClusterTaintPolicy evicts divided workloads from a lost cluster",
     severity="high",
+    impact="observe",
     why="Without a NoExecute taint, Karmada leaves the replicas assigned to the lost cluster.",
     remedy="Enable Karmada's failover as the finding describes.",
+    controls=CHANGE_CONTROLS,
+    requires=REQUIRES,
     causes=[
         Cause(
             "karmada-does-not-fail-over",

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
@@ -24,8 +23,6 @@ REQUIRES = [f"kind:kubefedclusters.{CORE}"]
 
 MAX_PROBE_AGE = 3600
 """Seconds. By default, KubeFed probes each member every 10 s."""
-
-_check = partial(check, impact="observe", controls=CHANGE_CONTROLS, requires=REQUIRES)
 
 
 def _member(member: Object, _: Scope) -> Iterator[Problem]:
@@ -69,13 +66,16 @@ def _propagation(obj: Object, scope: Scope) -> Iterator[Problem]:
         yield Problem("it is in no cluster", "no-cluster", remedy=remedy)
 
 
-@_check(
+@check(
     "FLT-KFD-001",
     "KubeFed can place, override and divide every federated object as it is written",
     severity="high",
+    impact="observe",
     why="KubeFed accepts placements and preferences that reach no cluster, or that move nothing when a cluster is "
     "lost.",
     remedy="Correct the object as the finding describes.",
+    controls=CHANGE_CONTROLS,
+    requires=REQUIRES,
     causes=[
         Cause(
             "kubefed-setting-without-effect",
@@ -89,12 +89,15 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
     judge_objects(judge, cluster, RULES, "federated object")
 
 
-@_check(
+@check(
     "FLT-KFD-002",
     "Every KubeFed member is ready, and every federated object is propagated",
     severity="high",
+    impact="observe",
     why="A cluster that misses a change serves an old version after a failover.",
     remedy="Read the events of the federated object; they have the error of each cluster.",
+    controls=CHANGE_CONTROLS,
+    requires=REQUIRES,
     causes=[
         Cause(
             "kubefed-not-propagating", "broken", "{object} {is|are} not up to date or not healthy"

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
@@ -15,8 +14,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Judge, Object, Scope
 
 REQUIRES = [f"kind:placements.{CLUSTER}"]
-
-_check = partial(check, impact="observe", controls=CHANGE_CONTROLS, requires=REQUIRES)
 
 
 def _member(member: Object, _: Scope) -> Iterator[Problem]:
@@ -100,12 +97,15 @@ _STATUS_RULES = {
 }
 
 
-@_check(
+@check(
     "FLT-OCM-001",
     "Open Cluster Management can carry out every Placement and work as it is written",
     severity="high",
+    impact="observe",
     why="The hub accepts a Placement that selects nothing, or that never replaces a lost cluster.",
     remedy="Correct the object as the finding describes.",
+    controls=CHANGE_CONTROLS,
+    requires=REQUIRES,
     causes=[
         Cause(
             "ocm-setting-without-effect",
@@ -121,12 +121,15 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
     judge_objects(judge, cluster, RULES, "Placement or work")
 
 
-@_check(
+@check(
     "FLT-OCM-002",
     "Every ManagedCluster is available, every Placement satisfied, and every work applied",
     severity="high",
+    impact="observe",
     why="A cluster that misses a change serves an old version after a failover.",
     remedy="Read the conditions of the object, and the log of the cluster's klusterlet.",
+    controls=CHANGE_CONTROLS,
+    requires=REQUIRES,
     causes=[
         Cause("ocm-not-propagating", "broken", "{object} {is|are} not up to date or not healthy")
     ],

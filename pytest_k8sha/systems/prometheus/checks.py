@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from functools import cache, partial
+from functools import cache
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Cause, Problem, Scope, check, condition, resource_check
@@ -25,8 +25,6 @@ _RESOURCES = {
     "ServiceMonitor": ("v1", "servicemonitors"),
     "ThanosRuler": ("v1", "thanosrulers"),
 }
-
-_check = partial(check, impact="observe", controls=CONTROLS)
 
 
 def _scope(cluster: Cluster) -> Scope:
@@ -80,12 +78,14 @@ def _report(judge: Judge, obj: Object, problems: list[Problem], passed_message: 
         judge.passed(obj, passed_message)
 
 
-@_check(
+@check(
     "AVL-PRM-001",
     "Every PrometheusRule is valid, and each of its expressions can return a series",
     severity="high",
+    impact="observe",
     why="The operator drops an object with one invalid rule, and an alert that can never fire looks healthy.",
     remedy="Correct the rule as the finding describes; k8sha lint finds the same mistakes in the manifest.",
+    controls=CONTROLS,
     requires=[f"kind:prometheusrules.{GROUP}"],
     causes=[
         Cause(
@@ -111,12 +111,14 @@ def check_rules(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
                 judge.skipped(obj, mistake.seen)
 
 
-@_check(
+@check(
     "AVL-PRM-002",
     "A server selects every rule and monitor, and every monitor has a target",
     severity="medium",
+    impact="observe",
     why="The API server accepts a rule or monitor that nothing loads, and no error shows that its alerts are missing.",
     remedy="Make the labels, selectors and port names agree.",
+    controls=CONTROLS,
     requires=[f"kind:prometheuses.{GROUP}"],
     causes=[
         Cause(
@@ -188,12 +190,14 @@ def check_redundancy(prometheus: Object) -> Iterator[Problem]:
         yield Problem("its data is lost with its pod", "no-volume", "spec.storage", remedy=remedy)
 
 
-@_check(
+@check(
     "AVL-PRM-004",
     "Every Prometheus and ThanosRuler is available, runs its current spec, and has an Alertmanager for its alerts",
     severity="high",
+    impact="observe",
     why="A monitoring system that is down, or that sends its alerts nowhere, looks like a healthy cluster.",
     remedy="See the conditions of the object, and the log of the operator.",
+    controls=CONTROLS,
     requires=[f"kind:prometheuses.{GROUP}"],
     causes=[
         Cause("prometheus-cannot-alert", "broken", "{object} cannot be relied on to send alerts")

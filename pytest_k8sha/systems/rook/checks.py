@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.durations import seconds
@@ -34,20 +33,16 @@ MAX_HEALTH_AGE = 600.0
 """Seconds after which the reported health is stale, in addition to the health check interval of the CephCluster. By
 default the Rook operator checks the health every minute."""
 
-_check = partial(
-    check,
-    impact="observe",
-    controls=REDUNDANCY_CONTROLS,
-    requires=["kind:cephclusters.ceph.rook.io"],
-)
 
-
-@_check(
+@check(
     "AVL-STO-001",
     "Ceph has three monitors, two managers and three copies on separate nodes, and is healthy",
     severity="critical",
+    impact="observe",
     why="Two monitors have no quorum once one is lost, and then no volume accepts writes.",
     remedy="Read `ceph health detail`, and correct the counts in the CephCluster.",
+    controls=REDUNDANCY_CONTROLS,
+    requires=["kind:cephclusters.ceph.rook.io"],
     causes=[
         Cause("ceph-not-redundant", "loss", "{object} {is|are} unhealthy or not redundant enough")
     ],
@@ -64,12 +59,15 @@ def check_ceph(cluster: Cluster, judge: Judge) -> None:
     judge_all(judge, cluster, CEPH)
 
 
-@_check(
+@check(
     "AVL-STO-007",
     "Ceph has OSDs in enough hosts or zones for each pool, and no node or zone holds the quorum of its monitors",
     severity="critical",
+    impact="observe",
     why="A pool can ask for three zones although its OSDs are in two, and three monitors can run in one zone.",
     remedy="Add OSDs to more hosts or zones, and spread the monitors over them.",
+    controls=REDUNDANCY_CONTROLS,
+    requires=["kind:cephclusters.ceph.rook.io"],
     causes=[
         Cause(
             "ceph-failure-domains",

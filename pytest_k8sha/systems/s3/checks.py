@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
-from functools import partial
 from itertools import pairwise
 from statistics import median
 from typing import TYPE_CHECKING
@@ -30,8 +29,6 @@ MEDIAN_WINDOW = 10
 """The number of consecutive backups from which a median size is computed."""
 _UNFINISHED = (".partial", ".part", ".filepart", ".tmp", ".temp", ".incomplete", ".inprogress")
 """The endings of files that are still being written, or whose transfer was interrupted."""
-
-_check = partial(check, impact="observe", controls=BACKUP_STORAGE)
 
 
 @dataclass
@@ -138,12 +135,14 @@ def _lock_of(bucket: S3, item: Item) -> Retention | str:
         return str(error)
 
 
-@_check(
+@check(
     "RST-OBJ-001",
     "The newest backup in each store is recent enough",
     severity="critical",
+    impact="observe",
     why="A backup job that stopped reports nothing; only the store shows it.",
     remedy="Read the log of the backup job and restart it, then set an alert on missing backups.",
+    controls=BACKUP_STORAGE,
     causes=[Cause("stored-backup-too-old", "loss", "{object} {has|have} no recent backup")],
 )
 def check_backup_age(object_stores: list[StoredBackups], judge: Judge) -> None:
@@ -182,12 +181,14 @@ def fresh(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
             check_age(judge, subject, written, store.now, plan.max_age, remedy, name=plan.name)
 
 
-@_check(
+@check(
     "RST-OBJ-002",
     "The newest backup in each store has the usual size",
     severity="high",
+    impact="observe",
     why="A dump that failed half-way leaves a file with the right name and nothing in it.",
     remedy="Inspect the newest backup, and make the job fail when its backup command fails.",
+    controls=BACKUP_STORAGE,
     causes=[
         Cause(
             "stored-backup-too-small",
@@ -241,12 +242,14 @@ def large(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
         )
 
 
-@_check(
+@check(
     "RST-OBJ-003",
     "The backups in each store reach back far enough, without a gap",
     severity="medium",
+    impact="observe",
     why="Damage that is noticed after two weeks needs a backup from three weeks ago.",
     remedy="Keep backups longer, and find out why some are missing.",
+    controls=BACKUP_STORAGE,
     causes=[
         Cause(
             "stored-backups-have-gaps",
@@ -323,13 +326,15 @@ def _large_enough(store: StoredBackups) -> list[Item]:
     return [item for item in store.items if item.size >= minimum]
 
 
-@_check(
+@check(
     "RST-OBJ-004",
     "Each store encrypts, versions and locks its backups as the plan requires",
     severity="high",
+    impact="observe",
     why="Ransomware attacks the backups first.",
     remedy="Enable default encryption, versioning and object lock for the bucket. Check first that the backup "
     "program supports them, because object lock cannot be turned off again.",
+    controls=BACKUP_STORAGE,
     causes=[
         Cause(
             "stored-backups-unprotected",

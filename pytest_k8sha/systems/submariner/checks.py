@@ -5,7 +5,6 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Iterator
-from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
@@ -36,8 +35,6 @@ _ALL_GATEWAYS = ObjectRef.for_name("gateways of Submariner")
 GLOBALNET_RANGE = "242.0.0.0/8"
 STALE_AFTER = 20.0
 """Seconds. A gateway reports every 5 s."""
-
-_check = partial(check, impact="observe", controls=NETWORK_CONTROLS, requires=GATEWAYS)
 
 
 def _last_report(gateway: Object) -> float:
@@ -77,12 +74,15 @@ def _with_status(gateways: list[Object], status: str, stale: set[str]) -> list[O
     ]
 
 
-@_check(
+@check(
     "FLT-SUB-001",
     "Submariner has one active gateway and a standby",
     severity="high",
+    impact="observe",
     why="All traffic between clusters passes one node. Without a standby, it stops when that node is drained.",
     remedy="Label a second node with submariner.io/gateway=true, and see the logs of the gateway pods.",
+    controls=NETWORK_CONTROLS,
+    requires=GATEWAYS,
     causes=[
         Cause(
             "submariner-gateway-not-redundant",
@@ -117,12 +117,15 @@ def check_gateways(cluster: Cluster, judge: Judge) -> None:
     )
 
 
-@_check(
+@check(
     "FLT-SUB-002",
     "The active Submariner gateway is connected to every other cluster, and their routed ranges do not overlap",
     severity="critical",
+    impact="observe",
     why="A tunnel to a standby cluster carries no traffic, so it can be down until the failover needs it.",
     remedy="Run `subctl diagnose all`, and open UDP ports 4500 and 4490 between the gateway nodes.",
+    controls=NETWORK_CONTROLS,
+    requires=GATEWAYS,
     causes=[
         Cause(
             "submariner-not-connected",

@@ -1,7 +1,6 @@
 """Checks the spec and the status of each Tenant object, in either schema. Read-only."""
 
 from collections.abc import Iterator
-from functools import partial
 
 from pytest_k8sha.core.kubernetes.quantity import is_quantity, parse
 from pytest_k8sha.extension import (
@@ -17,16 +16,17 @@ from pytest_k8sha.rules.tenancy.models.tenant_crd import API, KIND, messages
 from pytest_k8sha.rules.tenancy.models.tenant_schemas import has_handbook_schema, normalized
 from pytest_k8sha.suites.tenancy import controls
 
-_check = partial(resource_check, api_version=API, kind=KIND, controls=controls.NAMESPACE_INTEGRITY)
 
-
-@_check(
+@resource_check(
     "TEN-TCR-001",
     "The spec of each Tenant object is complete and does not contradict itself",
+    api_version=API,
+    kind=KIND,
     severity="medium",
     why="The schema accepts any string as an amount and any combination of fields, and the controller then has to "
     "ignore one of them.",
     remedy="Correct the field of the Tenant.",
+    controls=controls.NAMESPACE_INTEGRITY,
     causes=[
         Cause(
             "tenant-crd-spec-inconsistent",
@@ -100,12 +100,15 @@ def _security(security: Object) -> Iterator[Problem]:
             yield Problem(message, f"open-prefix:{registry}", field, remedy=remedy)
 
 
-@_check(
+@resource_check(
     "TEN-TCR-002",
     "Each Tenant object is active, and within its quota",
+    api_version=API,
+    kind=KIND,
     severity="high",
     why="Without a controller the API server stores a Tenant, and nothing of what it declares exists.",
     remedy="Check that the Tenant controller runs, and read its log for this tenant.",
+    controls=controls.NAMESPACE_INTEGRITY,
     needs_status=True,
     causes=[
         Cause("tenant-crd-not-active", "broken", "{object} {is|are} not active, or over quota")

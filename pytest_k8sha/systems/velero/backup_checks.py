@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import normalize
@@ -43,15 +42,15 @@ MAX_UPDATE_DELAY = 10.0
 SCHEDULE = "velero.io/schedule-name"
 """The label of a backup that a Schedule created."""
 
-_check = partial(check, impact="observe", controls=BACKUP)
 
-
-@_check(
+@check(
     "RST-VEL-001",
     "Velero's backup holds every object of the namespaces, unchanged",
     severity="critical",
+    impact="observe",
     why="`Completed` says that Velero visited the objects it listed; it reports no error for an unknown kind.",
     remedy="Include the object in the backup, or exclude it in the restore plan.",
+    controls=BACKUP,
     causes=[
         Cause(
             "velero-backup-incomplete",
@@ -133,13 +132,15 @@ def complete(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -
     completeness.report(judge, comparison, extra_allowed=True, remedy=remedy)
 
 
-@_check(
+@check(
     "RST-VEL-002",
     "Velero's backup succeeded, is recent and not expired, and its storage location is available",
     severity="high",
+    impact="observe",
     why="A storage location that is unavailable, and a backup that failed in part or expired, raise no alert by "
     "themselves.",
     remedy="Read the backup's log and the status of the storage location.",
+    controls=BACKUP,
     causes=[
         Cause(
             "velero-backup-unusable",
@@ -302,13 +303,15 @@ def available(judge: Judge, location: Mapping[str, Any], now: Interval) -> None:
         judge.passed(subject, phase)
 
 
-@_check(
+@check(
     "RST-VEL-004",
     "A Velero schedule backs up each namespace often enough, and keeps the backups long enough",
     severity="high",
+    impact="observe",
     why="A schedule that was paused for an hour stays paused; a backup that is kept for a day is gone when it is "
     "needed.",
     remedy="Resume the schedule, run it more often, and give its template a longer ttl.",
+    controls=BACKUP,
     causes=[
         Cause(
             "velero-schedule-insufficient",

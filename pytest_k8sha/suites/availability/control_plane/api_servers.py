@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.faults.probes.cluster_health import (
@@ -17,19 +16,18 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.judge import Judge
 
-_check = partial(
-    check, impact="observe", controls=control_sets.REDUNDANCY, reads=["leases.coordination.k8s.io"]
-)
 
-
-@_check(
+@check(
     "AVL-API-001",
     "Every API server is live and ready, and passes each of its health checks",
     severity="critical",
+    impact="observe",
     why="A load balancer hides a broken API server: a share of the requests fails, and the next failure is an outage.",
     remedy="Read the log of the kube-apiserver that the finding names, and remove it from the endpoints of "
     "default/kubernetes until it is ready.",
+    controls=control_sets.REDUNDANCY,
     causes=[Cause("api-server-unhealthy")],
+    reads=["leases.coordination.k8s.io"],
 )
 def check_health(cluster: Cluster, judge: Judge) -> None:
     """The check reads every `/readyz` and `/livez` check of each API server. The API servers are the
@@ -49,14 +47,17 @@ def check_health(cluster: Cluster, judge: Judge) -> None:
         judge.add(control_plane.judge_health(servers, responses))
 
 
-@_check(
+@check(
     "AVL-API-002",
     "Every API server renews its own Lease",
     severity="high",
+    impact="observe",
     why="An API server that cannot write stops renewing its Lease first, and one without a Lease is missing from "
     "the count of API servers.",
     remedy="Check the API server that holds the Lease; delete the Lease of an API server that was retired.",
+    controls=control_sets.REDUNDANCY,
     causes=[Cause("api-server-unhealthy")],
+    reads=["leases.coordination.k8s.io"],
 )
 def check_leases(cluster: Cluster, judge: Judge) -> None:
     """On a local cluster whose members share the host name of the machine, as on macOS and in ordinary
@@ -79,13 +80,16 @@ def check_leases(cluster: Cluster, judge: Judge) -> None:
         judge.add(control_plane.judge_identities(servers, leases, now))
 
 
-@_check(
+@check(
     "AVL-API-003",
     "The control plane has three API servers or more",
     severity="high",
+    impact="observe",
     why="With one or two members, losing or upgrading one breaks the etcd quorum or makes the API unavailable.",
     remedy="Run three control-plane members, in three zones, behind one load balancer.",
+    controls=control_sets.REDUNDANCY,
     causes=[Cause("too-few-api-servers")],
+    reads=["leases.coordination.k8s.io"],
 )
 def check_count(cluster: Cluster, judge: Judge) -> None:
     """On EKS, GKE and AKS, you cannot add an API server. Two are enough on EKS, which guarantees two

@@ -9,7 +9,6 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable
 from dataclasses import replace
-from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
@@ -48,15 +47,15 @@ LATENCY = 0.05
 
 _POLL_INTERVAL = 0.02
 
-_check = partial(check, impact="disrupt", controls=control_sets.RECOVERY)
 
-
-@_check(
+@check(
     "AVL-API-004",
     "The API stays available at its address when an API server dies, hangs or loses its etcd",
     severity="critical",
+    impact="disrupt",
     why="A load balancer with a single backend, or without health checks, is noticed only in an outage.",
     remedy="Configure every API server as a backend of the load balancer, with a health check of /readyz.",
+    controls=control_sets.RECOVERY,
     requires=["faults:members", "etcd:reachable"],
     causes=[
         Cause(
@@ -96,13 +95,15 @@ def api_servers(bench: LossMeasurement) -> None:
                 pass  # `lost` holds the fault until the API has recovered or exceeded the limit
 
 
-@_check(
+@check(
     "AVL-ETC-004",
     "Writes continue when an etcd member is lost, and no acknowledged write is lost",
     severity="critical",
+    impact="disrupt",
     why="etcd runs three members so that one can fail; without a test, only a real failure shows whether the "
     "cluster survives it.",
     remedy="Run three or five members with the default etcd timeouts, on disks that honour fsync.",
+    controls=control_sets.RECOVERY,
     requires=["faults:members", "etcd:reachable"],
     causes=[Cause("etcd-failover-fails")],
 )
@@ -135,12 +136,14 @@ def store_members(bench: LossMeasurement) -> None:
                 pass  # `lost` holds the fault until writes have recovered or exceeded the limit
 
 
-@_check(
+@check(
     "AVL-ETC-006",
     "An isolated etcd member acknowledges no write, the others continue, and it rejoins them",
     severity="critical",
+    impact="disrupt",
     why="In a network partition both sides keep running, and only the majority may accept writes.",
     remedy="Run three members in three zones, so that every partition leaves a majority on one side.",
+    controls=control_sets.RECOVERY,
     requires=["faults:links", "etcd:reachable"],
     causes=[Cause("etcd-failover-fails")],
 )
@@ -181,12 +184,14 @@ def cut_off(bench: LossMeasurement) -> None:
     judge.passed("etcd, together again", experiment.report.phase("steady after").said)
 
 
-@_check(
+@check(
     "AVL-ETC-007",
     "etcd acknowledges no write without a quorum; writes resume when the quorum returns, and none is lost",
     severity="critical",
+    impact="disrupt",
     why="Redundancy does not cover the loss of the quorum, so the recovery procedure must be known in advance.",
     remedy="Practise restoring a member, and keep snapshots in case no member can be restored.",
+    controls=control_sets.RECOVERY,
     requires=["faults:members", "etcd:reachable"],
     causes=[Cause("etcd-failover-fails")],
 )
@@ -319,12 +324,14 @@ def _judge_no_acknowledgement(
     )
 
 
-@_check(
+@check(
     "AVL-ETC-005",
     "etcd elects a leader in time, even with a round trip of 100 ms between its members",
     severity="high",
+    impact="disrupt",
     why="Without a leader etcd accepts no write, and on a slow network elections may never end.",
     remedy="Set --heartbeat-interval to about one round trip and --election-timeout to ten.",
+    controls=control_sets.RECOVERY,
     requires=["faults:links", "etcd:reachable"],
     causes=[Cause("etcd-failover-fails")],
 )

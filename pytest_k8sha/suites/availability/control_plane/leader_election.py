@@ -44,14 +44,6 @@ FAULT_DESCRIPTIONS = {**DONE, "cut": "cut off from the API"}
 """The description of each fault. A leader uses the API server of its own member, so isolating that server isolates the
 leader."""
 
-_takeover_check = partial(
-    check,
-    impact="disrupt",
-    controls=control_sets.RECOVERY,
-    requires=["faults:members"],
-    causes=[Cause("controller-failover-fails")],
-)
-
 
 @dataclass
 class LeaderChange:
@@ -242,12 +234,16 @@ def renewed_leases(cluster: Cluster) -> tuple[dict[str, dict[str, Any] | None], 
     return read()
 
 
-@_takeover_check(
+@check(
     "AVL-LDR-002",
     "When a leader dies, another instance takes over in time, and pods are scheduled again",
     severity="high",
+    impact="disrupt",
     why="Without a leader no pod is scheduled and no lost pod replaced, and a second failure becomes an outage.",
     remedy="Run the scheduler and the controller manager on three members, with leader election.",
+    controls=control_sets.RECOVERY,
+    requires=["faults:members"],
+    causes=[Cause("controller-failover-fails")],
 )
 def check_leader_crash(
     cluster: Cluster, namespace: str, judge: Judge, goals: Mapping[str, float]
@@ -281,12 +277,16 @@ def restart(cluster: Cluster, judge: Judge, namespace: str, replaced: list[Leade
         kill_leaders(cluster, judge, namespace, successors)
 
 
-@_takeover_check(
+@check(
     "AVL-LDR-003",
     "A leader that hangs or is cut off is replaced in time, and stops leading when it comes back",
     severity="high",
+    impact="disrupt",
     why="A leader that only seems dead may keep running, and two leaders then schedule and scale the same pods.",
     remedy="Run the scheduler and the controller manager on three members, with the default leader election.",
+    controls=control_sets.RECOVERY,
+    requires=["faults:members"],
+    causes=[Cause("controller-failover-fails")],
 )
 def check_leader_hang(
     cluster: Cluster, namespace: str, judge: Judge, goals: Mapping[str, float]

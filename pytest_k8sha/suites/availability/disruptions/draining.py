@@ -35,8 +35,6 @@ if TYPE_CHECKING:
 NO_WORKLOAD = "there is no running workload in the selected namespaces"
 NAME_NAMESPACES = "deploy one, or name its namespace: `k8sha run --namespace NAME`, `pytest --k8sha-namespace NAME`"
 
-_check = partial(check, impact="disrupt", controls=control_sets.RECOVERY)
-
 
 def choose_worker(inventory: Inventory) -> str:
     """Chooses the worker whose loss affects the most workloads. Raises `Inconclusive` if no other node remains."""
@@ -77,13 +75,15 @@ class DrainResult:
     """The ``blocked`` pods that a PodDisruptionBudget blocks permanently."""
 
 
-@_check(
+@check(
     "AVL-NOD-002",
     "The scheduler places no new pod on a cordoned node",
     severity="medium",
+    impact="disrupt",
     why="A node that is drained for a repair must not get new pods.",
     remedy="Leave the placement of pods to the scheduler, and remove tolerations of node.kubernetes.io/unschedulable "
     "from all pods but those of DaemonSets.",
+    controls=control_sets.RECOVERY,
     requires=["nodes>=2"],
     causes=[Cause("cordon-ignored", "maintenance", "{object} got a new pod while cordoned")],
 )
@@ -125,12 +125,14 @@ def cordon(cluster: Cluster, judge: Judge, namespace: str, inventory: Inventory)
     )
 
 
-@_check(
+@check(
     "AVL-SRV-002",
     "Evictions lose no request",
     severity="high",
+    impact="disrupt",
     why="Every node upgrade drains nodes, so a service that loses requests to evictions loses them often.",
     remedy=f"Set a preStop sleep and a termination grace period for in-flight requests. {ADD_REPLICAS}",
+    controls=control_sets.RECOVERY,
     requires=["nodes:real", "nodes>=2"],
     causes=[
         Cause(
@@ -246,15 +248,17 @@ def _has_left(node: str, workload: Workload, state: ClusterState) -> bool:
     return sum(pod.node != node for pod in state.ready(workload)) >= workload.replicas
 
 
-@_check(
+@check(
     "AVL-NOD-003",
     "A drain finishes in time and respects the PodDisruptionBudgets, and every workload gets its replicas back on "
     "other nodes",
     severity="high",
+    impact="disrupt",
     why=(
         "A drain that does not finish blocks every upgrade of nodes, and a forced one ignores the PodDisruptionBudgets."
     ),
     remedy="Correct the budget that blocks evictions, or the reason why replacements do not start.",
+    controls=control_sets.RECOVERY,
     requires=["nodes:real", "nodes>=2"],
     causes=[
         Cause(

@@ -12,7 +12,6 @@ import math
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
-from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.cleanup import undo
@@ -59,13 +58,6 @@ PROPAGATION_TIMEOUT = 30.0
 RECREATE_TIMEOUT = 60.0
 """Seconds from the out-of-service taint until a pod with the same name exists again. The pod garbage collector runs
 every 20 s (`pkg/controller/podgc`, gcCheckPeriod)."""
-
-_check = partial(
-    check,
-    impact="disrupt",
-    controls=control_sets.RECOVERY,
-    requires=["nodes:real", "nodes>=2", "faults:kubelet", "faults:heartbeat"],
-)
 
 
 @dataclass
@@ -151,13 +143,16 @@ def node_with_stateful_pods(inventory: Inventory) -> str:
     return failure_domains.choose(inventory, but=excluded).name
 
 
-@_check(
+@check(
     "AVL-SRV-004",
     "Requests are answered while the kubelet of a node is down",
     severity="high",
+    impact="disrupt",
     why="A kubelet stops at each upgrade and may hang; the cluster then treats the node as lost and takes its pods"
     " out of service.",
     remedy=f"{ADD_REPLICAS} Spread them over nodes with a required topologySpreadConstraint.",
+    controls=control_sets.RECOVERY,
+    requires=["nodes:real", "nodes>=2", "faults:kubelet", "faults:heartbeat"],
     causes=[Cause("requests-lost-with-node")],
 )
 def check_kubelet_loss(without_kubelet: NodeLossResult, judge: Judge) -> None:
@@ -323,14 +318,17 @@ def _tainted_out_of_service(cluster: Cluster, loss: NodeLossResult) -> Iterator[
         undo.end(cluster, entry)
 
 
-@_check(
+@check(
     "AVL-STS-002",
     "No two pods with the same name run at once, and a node that is declared lost frees the names of its pods and "
     "their claims",
     severity="critical",
+    impact="disrupt",
     why="Two pods with the same name both write as the same member, and the data of a database diverges.",
     remedy="Never force the deletion of pods on a node that may still run; add the taint node.kubernetes.io/out-of-"
     "service once the node is off.",
+    controls=control_sets.RECOVERY,
+    requires=["nodes:real", "nodes>=2", "faults:kubelet", "faults:heartbeat"],
     causes=[
         Cause(
             "stateful-pod-not-fenced",

@@ -39,8 +39,6 @@ if TYPE_CHECKING:
 _LIVENESS_DELAY = 3.0
 """Seconds to wait after a thaw, in case a liveness probe that has already failed kills the container."""
 
-_check = partial(check, impact="disrupt", controls=control_sets.RECOVERY)
-
 
 @dataclass(eq=False)
 class PodTarget:
@@ -142,12 +140,14 @@ def await_replicas(
     )
 
 
-@_check(
+@check(
     "AVL-SRV-003",
     "A deleted pod is replaced in time, and users lose no request",
     severity="high",
+    impact="disrupt",
     why="Autoscalers, evictions and operators delete pods every day.",
     remedy=f"Set a preStop sleep and a termination grace period for in-flight requests. {ADD_REPLICAS}",
+    controls=control_sets.RECOVERY,
     requires=["nodes:real"],
     causes=[Cause("requests-lost-with-pod")],
 )
@@ -157,12 +157,14 @@ def check_pod_deletion(
     remove(cluster, judge, present, demands["delete"])
 
 
-@_check(
+@check(
     "AVL-SRV-005",
     "A killed container runs again in time, and requests fail only for a moment",
     severity="medium",
+    impact="disrupt",
     why="A process that crashes or runs out of memory should cost a few requests, not the service.",
     remedy=f"Set a short readiness probe period, so that the failed pod leaves the Service quickly. {ADD_REPLICAS}",
+    controls=control_sets.RECOVERY,
     requires=["nodes:real", "faults:containers"],
     causes=[Cause("requests-lost-with-pod")],
 )
@@ -292,13 +294,15 @@ def report_untouched(
             judge.skipped(workload, "it is scaled to 0", code="scaled-to-zero")
 
 
-@_check(
+@check(
     "AVL-PRB-003",
     "A pod that does not answer leaves its Service in time, and comes back without a restart",
     severity="high",
+    impact="disrupt",
     why="A pod that hangs and stays in its Service leaves its share of the requests without an answer.",
     remedy="Give the container that serves requests a readinessProbe that sends it one, and a livenessProbe that "
     "fails later.",
+    controls=control_sets.RECOVERY,
     requires=["nodes:real", "faults:containers"],
     causes=[
         Cause(

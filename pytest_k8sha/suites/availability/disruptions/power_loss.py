@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from contextlib import suppress
 from dataclasses import replace
-from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
@@ -30,17 +29,17 @@ if TYPE_CHECKING:
 
 CHOOSERS = {"AVL-NOD-001": failure_domains.choose, "AVL-ZON-001": failure_domains.choose_zone}
 
-_check = partial(check, impact="disrupt", controls=control_sets.RECOVERY)
 
-
-@_check(
+@check(
     "AVL-NOD-004",
     "Requests are answered while a zone is lost, or a node in a cluster without zones",
     severity="critical",
+    impact="disrupt",
     why=(
         "Cloud providers lose whole zones, and a service with all replicas in one zone is down until that zone is back."
     ),
     remedy=f"{ADD_REPLICAS} Spread them over zones with a required topologySpreadConstraint.",
+    controls=control_sets.RECOVERY,
     requires=["nodes:real", "nodes>=2", "faults:heartbeat"],
     causes=[Cause("requests-lost-with-node")],
 )
@@ -62,12 +61,14 @@ def check_zone_outage(
     power_losses.judge_requests(cluster, judge, namespace, present, demands["zone"])
 
 
-@_check(
+@check(
     "AVL-NOD-001",
     "The pods of a lost node are evicted and replaced in time",
     severity="high",
+    impact="disrupt",
     why="A pod that stays bound to a lost node is missing capacity until an operator notices.",
     remedy="Give tolerations a key or tolerationSeconds, and keep nodes available for the replacement pods.",
+    controls=control_sets.RECOVERY,
     requires=["faults:heartbeat", "nodes>=2"],
     causes=[Cause("pods-not-replaced")],
 )
@@ -82,15 +83,17 @@ def check_node_rescheduling(
     power_losses.judge_replacement("AVL-NOD-001", cluster, judge, namespace, present)
 
 
-@_check(
+@check(
     "AVL-ZON-001",
     "The pods of a lost zone are evicted, and replaced in the other zones",
     severity="high",
+    impact="disrupt",
     why="Until the pods are replaced, the other zones carry the load with fewer replicas, and the next failure is "
     "an outage.",
     remedy=(
         "Spread replicas over zones with nodeTaintsPolicy: Honor, and keep capacity for the replicas of a lost zone."
     ),
+    controls=control_sets.RECOVERY,
     requires=["faults:heartbeat", "zones>=2"],
     causes=[
         Cause("pods-not-replaced"),

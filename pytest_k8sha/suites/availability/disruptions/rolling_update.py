@@ -10,7 +10,6 @@ would conflict with the next server-side apply.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
@@ -37,23 +36,19 @@ MIN_STALL_SECONDS = 10.0
 """The minimum seconds for which a rollout stays stalled, so that the controller removes as many pods as it is allowed
 to while traffic is running."""
 
-_check = partial(
-    check,
-    impact="disrupt",
-    controls=control_sets.RECOVERY,
-    requires=["nodes:real"],
-    causes=[Cause("requests-lost-in-update")],
-)
 
-
-@_check(
+@check(
     "AVL-SRV-001",
     "A rollout and its rollback lose no request",
     severity="high",
+    impact="disrupt",
     why="Otherwise every release and every rollback is a small outage that users notice and no monitoring counts.",
     remedy="Use RollingUpdate with maxUnavailable: 0, a readiness probe, a preStop sleep of some seconds and a "
     "longer termination grace period. The new pod must fit next to the old ones: check required "
     "anti-affinity, host ports, ReadWriteOnce volumes and quotas first.",
+    controls=control_sets.RECOVERY,
+    requires=["nodes:real"],
+    causes=[Cause("requests-lost-in-update")],
 )
 def check_rollout(cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge) -> None:
     update(cluster, judge, present, demands["update"])
@@ -83,14 +78,18 @@ def update(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: Tria
     _judge_requests(judge, traffic, updates, rollouts)
 
 
-@_check(
+@check(
     "AVL-IMG-002",
     "An update whose image cannot be pulled loses no request, and can be rolled back",
     severity="high",
+    impact="disrupt",
     why="A misspelt tag or an unreachable registry should delay a release, not stop the service.",
     remedy="Use RollingUpdate with maxUnavailable: 0, so that the old replicas serve until new ones are ready. The new "
     "pod must fit next to the old ones: check required anti-affinity, host ports, ReadWriteOnce volumes and "
     "quotas first.",
+    controls=control_sets.RECOVERY,
+    requires=["nodes:real"],
+    causes=[Cause("requests-lost-in-update")],
 )
 def check_unpullable_image(
     cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge

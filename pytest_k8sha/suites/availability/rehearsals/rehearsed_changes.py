@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import NotEvaluated
@@ -23,7 +22,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.whatif.change.states import Rehearsal
     from pytest_k8sha.whatif.selection import WhatIf
 
-_check = partial(check, severity="high", impact="observe", controls=REDUNDANCY, on_copy="rehearsal")
 
 _MUST_NOT_BE_DELETED = (
     *WORKLOADS,
@@ -68,18 +66,22 @@ def _withhold_passes(judge: Judge, rehearsal: Rehearsal, resources: Iterable[str
     withhold_passes(judge, rehearsal.before.snapshot, resources)
 
 
-@_check(
+@check(
     "AVL-CHG-001",
     "The API server accepts the change",
+    severity="high",
+    impact="observe",
     why="A deployment that fails halfway leaves a mix of old and new objects.",
     remedy="Correct the manifest. Keep the value of an immutable field, or give a Job, ConfigMap or Secret a new name. "
     "Do not rename a StatefulSet or claim: it would start with empty volumes.",
+    controls=REDUNDANCY,
     causes=[
         Cause("change-rejected", "maintenance", "The API server rejects the change to {object}"),
         Cause("release-not-owner", code="not-in-release"),
         Cause("release-resets-replicas", code="replicas-conflict"),
         Cause("release-resets-replicas", code="replicas-reset"),
     ],
+    on_copy="rehearsal",
 )
 def judge_acceptance(judge: Judge, rehearsal: Rehearsal) -> None:
     """Applies each manifest to a copy.
@@ -96,11 +98,14 @@ def judge_acceptance(judge: Judge, rehearsal: Rehearsal) -> None:
     _withhold_passes(judge, rehearsal, ADMISSION)
 
 
-@_check(
+@check(
     "AVL-CHG-002",
     "Services keep at least half of their endpoints after the change",
+    severity="high",
+    impact="observe",
     why="A selector that matches fewer pods sends all traffic to them, although every pod stays healthy.",
     remedy="Make the selector and target ports match the pods. Roll out a new pod label before a Service selects it.",
+    controls=REDUNDANCY,
     causes=[
         Cause(
             "change-drops-endpoints",
@@ -108,6 +113,7 @@ def judge_acceptance(judge: Judge, rehearsal: Rehearsal) -> None:
             "{object} {loses|lose} most endpoints with the change",
         )
     ],
+    on_copy="rehearsal",
 )
 def judge_endpoints(judge: Judge, rehearsal: Rehearsal) -> None:
     """Counts the ready pods behind each Service before and after the change.
@@ -121,14 +127,17 @@ def judge_endpoints(judge: Judge, rehearsal: Rehearsal) -> None:
     _withhold_passes(judge, rehearsal, WORKLOADS)
 
 
-@_check(
+@check(
     "AVL-CHG-003",
     "The change deletes no claim, namespace, CRD, Service or workload",
     severity="critical",
+    impact="observe",
     why="Pruning deletes whatever a faulty template no longer renders.",
     remedy="Restore the object or its owner in the manifests. If it is deployed from other manifests, pass --base DIR. "
     "If the deletion is intended, back up its data and record it with `k8sha accept`.",
+    controls=REDUNDANCY,
     causes=[Cause("change-deletes", "maintenance", "The change deletes {object}")],
+    on_copy="rehearsal",
 )
 def judge_deletions(judge: Judge, rehearsal: Rehearsal) -> None:
     """Lists the objects that pruning deletes, with their dependents.
@@ -169,14 +178,18 @@ def judge_deletions(judge: Judge, rehearsal: Rehearsal) -> None:
     _withhold_passes(judge, rehearsal, _MUST_NOT_BE_DELETED)
 
 
-@_check(
+@check(
     "AVL-CHG-004",
     "Pods keep running and can start after the change",
+    severity="high",
+    impact="observe",
     why="The API server accepts a workload whose pods cannot start, or start only by preempting other pods.",
     remedy="Do not deploy the change as it is. Each finding has the remedy for its cause.",
+    controls=REDUNDANCY,
     causes=[
         Cause("change-stops-pods", "maintenance", "The change keeps pods of {object} from running")
     ],
+    on_copy="rehearsal",
 )
 def judge_rollouts(judge: Judge, rehearsal: Rehearsal) -> None:
     """Lets the controllers and the scheduler of a copy roll the change out.
@@ -201,12 +214,15 @@ def judge_rollouts(judge: Judge, rehearsal: Rehearsal) -> None:
     _withhold_passes(judge, rehearsal, NEW_PODS)
 
 
-@_check(
+@check(
     "AVL-CHG-005",
     "The change opens no connection between teams, and closes none that is needed",
+    severity="high",
+    impact="observe",
     why="A change to a label or NetworkPolicy also affects workloads that the manifests do not mention.",
     remedy="Restore the NetworkPolicy rule or the labels that it selects, or add a rule for the lost connection. If "
     "the effect is intended, record it with `k8sha accept`.",
+    controls=REDUNDANCY,
     causes=[
         Cause("change-closes-network", "maintenance", "The change blocks connections to {object}"),
         Cause(
@@ -216,6 +232,7 @@ def judge_rollouts(judge: Judge, rehearsal: Rehearsal) -> None:
             code="newly-reachable",
         ),
     ],
+    on_copy="rehearsal",
 )
 def judge_connections(
     judge: Judge, rehearsal: Rehearsal, namespace_teams: Mapping[str, str]
@@ -244,11 +261,14 @@ def judge_connections(
     _withhold_passes(judge, rehearsal, (*WORKLOADS, "namespaces"))
 
 
-@_check(
+@check(
     "AVL-CHG-006",
     "Workloads survive a zone loss and a drain as well as before the change",
+    severity="high",
+    impact="observe",
     why="Fewer replicas, larger requests or a stricter budget show no symptom until nodes are lost or drained.",
     remedy="Keep the replicas and spare capacity in several zones, and let the budget allow one eviction.",
+    controls=REDUNDANCY,
     causes=[
         Cause(
             "change-needs-every-zone",
@@ -262,6 +282,7 @@ def judge_connections(
             code="blocks-drain",
         ),
     ],
+    on_copy="rehearsal",
 )
 def judge_resilience(judge: Judge, rehearsal: Rehearsal, cluster: Cluster) -> None:
     """Loses each zone and drains all nodes, on copies from before and after the change.

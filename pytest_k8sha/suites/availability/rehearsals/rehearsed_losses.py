@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import NotEvaluated
@@ -21,14 +20,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.whatif.selection import WhatIf
     from pytest_k8sha.whatif.sweep import Sweep
 
-_check = partial(
-    check,
-    severity="high",
-    impact="observe",
-    remedy="Each finding names what keeps the pods from being evicted or replaced.",
-    controls=REDUNDANCY,
-    on_copy="rehearsal",
-)
 _COLOCATED = "replicas-colocated"
 _OF_LOSSES = (
     Cause("too-few-nodes", code="too-few-nodes"),
@@ -67,15 +58,20 @@ class Sweeps:
             sweep.close()
 
 
-@_check(
+@check(
     "AVL-WIF-001",
     "Workloads recover from the loss of any zone",
+    severity="high",
+    impact="observe",
     why="Volumes, node selectors and the free capacity of the other zones decide whether lost pods come back.",
+    remedy="Each finding names what keeps the pods from being evicted or replaced.",
+    controls=REDUNDANCY,
     causes=[
         Cause("lost-with-zone", "loss", "{object} will not recover from the loss of a zone"),
         Cause("replicas-in-one-zone", code=_COLOCATED),
         *_OF_LOSSES,
     ],
+    on_copy="rehearsal",
 )
 def judge_zones(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     """Loses each zone of a copy in turn, and lets the scheduler place the replacements.
@@ -122,11 +118,16 @@ def judge_zones(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
         judge.skipped(ObjectRef("Node", node), reason)
 
 
-@_check(
+@check(
     "AVL-WIF-002",
     "Workloads recover from the loss of any node",
+    severity="high",
+    impact="observe",
     why="A pod that fits on no other node runs without a symptom until its node fails.",
+    remedy="Each finding names what keeps the pods from being evicted or replaced.",
+    controls=REDUNDANCY,
     causes=[Cause("lost-with-node"), Cause("replicas-colocated", code=_COLOCATED), *_OF_LOSSES],
+    on_copy="rehearsal",
 )
 def judge_nodes(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     """Loses each node of a copy in turn. Nodes with the same labels, taints, size and pods share
@@ -135,12 +136,17 @@ def judge_nodes(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     _rehearse_and_judge(judge, sweep, scenarios.nodes(sweep.source.snapshot), namespaces)
 
 
-@_check(
+@check(
     "AVL-WIF-003",
     "All nodes can be drained one after another, as in an upgrade",
+    severity="high",
+    impact="observe",
     why="An upgrade replaces every pod. It stops at a budget that allows no eviction, and it takes down a workload "
     "whose new pods cannot run.",
+    remedy="Each finding names what keeps the pods from being evicted or replaced.",
+    controls=REDUNDANCY,
     causes=[Cause("lost-in-upgrade"), *_OF_DRAINS, Cause("too-few-nodes", code="too-few-nodes")],
+    on_copy="rehearsal",
 )
 def judge_upgrade(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     """Cordons, drains and uncordons each node of a copy, without a surge node.
@@ -168,10 +174,14 @@ def judge_upgrade(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None
     _rehearse_and_judge(judge, sweep, [scenarios.upgrade(sweep.source.snapshot)], namespaces)
 
 
-@_check(
+@check(
     "AVL-WIF-004",
     "Workloads recover from the loss or drain of the selected nodes",
+    severity="high",
+    impact="observe",
     why="The remaining nodes must take all pods of a node pool or zone that fails or is retired.",
+    remedy="Each finding names what keeps the pods from being evicted or replaced.",
+    controls=REDUNDANCY,
     causes=[
         Cause(
             "lost-with-selected-nodes",
@@ -187,6 +197,7 @@ def judge_upgrade(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None
         *_OF_DRAINS,
         *_OF_LOSSES,
     ],
+    on_copy="rehearsal",
 )
 def judge_selected(judge: Judge, sweep: Sweep, whatif: WhatIf, namespaces: Sequence[str]) -> None:
     """Rehearses each `--lose` and `--drain` separately.

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime
-from functools import partial
 from itertools import chain, zip_longest
 from typing import TYPE_CHECKING
 
@@ -31,7 +30,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.whatif.sweep import Sweep
 
-_check = partial(check, severity="high", impact="observe", controls=REDUNDANCY, on_copy="rehearsal")
 
 _FOR_FUTURE_PODS = ("cronjobs.batch", "horizontalpodautoscalers.autoscaling", *NEW_PODS)
 _FOR_OUTAGES = (
@@ -43,11 +41,14 @@ _FOR_OUTAGES = (
 )
 
 
-@_check(
+@check(
     "AVL-WIF-006",
     "The pods that a schedule or an autoscaler will create are admitted and scheduled",
+    severity="high",
+    impact="observe",
     why="A pod that does not exist yet shows no symptom until the backup is due or the load rises.",
     remedy="Each finding names what keeps the pod from starting.",
+    controls=REDUNDANCY,
     causes=[
         Cause("next-pod-unschedulable", "broken", "{object} cannot run: new pods stay Pending"),
         Cause(REPELLED, code=REPELLED),
@@ -65,6 +66,7 @@ _FOR_OUTAGES = (
             code="preempts-workloads",
         ),
     ],
+    on_copy="rehearsal",
 )
 def judge_future_pods(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     """Starts one pod on the copy for each CronJob, for each workload that an autoscaler has scaled
@@ -95,11 +97,14 @@ def judge_future_pods(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> 
     withhold_passes(judge, sweep.source.snapshot, _FOR_FUTURE_PODS)
 
 
-@_check(
+@check(
     "AVL-WIF-007",
     "Recovery has no avoidable dependency on a registry or a node autoscaler",
+    severity="high",
+    impact="observe",
     why="Running pods need neither a registry nor new nodes, so a fault in these shows only when pods must come back.",
     remedy="Each finding names the dependency, and how to remove it.",
+    controls=REDUNDANCY,
     causes=[
         Cause(
             "restart-needs-registry",
@@ -132,6 +137,7 @@ def judge_future_pods(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> 
         ),
     ],
     reads=["leases.coordination.k8s.io"],
+    on_copy="rehearsal",
 )
 def judge_outages(judge: Judge, cluster: Cluster, sweep: Sweep, namespaces: Sequence[str]) -> None:
     """Says what keeps running and what cannot come back without each registry, each webhook for

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.usage.control_plane import server_metrics
@@ -21,10 +20,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.whatif.selection import WhatIf
-
-_check = partial(
-    check, severity="high", impact="observe", controls=REDUNDANCY, on_copy="configuration"
-)
 
 
 def planned(
@@ -59,11 +54,14 @@ def planned(
     return replace(upgrade, original_nodes=cluster.snapshot.list("v1", "Node"))
 
 
-@_check(
+@check(
     "AVL-UPG-001",
     "No manifest, client or admission rule uses an API version that the upgrade removes",
+    severity="high",
+    impact="observe",
     why="After the upgrade, deployments and controllers get a 404 error, and admission rules stop matching.",
     remedy="Move to the API version that replaces it before the upgrade.",
+    controls=REDUNDANCY,
     causes=[
         Cause(
             "uses-removed-api",
@@ -77,6 +75,7 @@ def planned(
             code="requested-api",
         ),
     ],
+    on_copy="configuration",
 )
 def judge_apis(judge: Judge, cluster: Cluster, upgrade: Upgrade) -> None:
     """The check looks for uses of API versions that the target version no longer serves. It fails on
@@ -135,11 +134,14 @@ def _read_metrics(cluster: Cluster) -> tuple[str, str]:
     return ("", "/metrics has no metrics of the API server")
 
 
-@_check(
+@check(
     "AVL-UPG-002",
     "No workload or volume uses a volume type that the target version does not support",
+    severity="high",
+    impact="observe",
     why="The API still accepts such a volume, but an upgraded kubelet cannot mount it.",
     remedy="Move the data to a volume and a StorageClass of a CSI driver before the upgrade.",
+    controls=REDUNDANCY,
     causes=[
         Cause(
             "uses-removed-volume-type",
@@ -147,6 +149,7 @@ def _read_metrics(cluster: Cluster) -> tuple[str, str]:
             "{object} {uses|use} a volume type that the target version does not support",
         )
     ],
+    on_copy="configuration",
 )
 def judge_volumes(judge: Judge, upgrade: Upgrade) -> None:
     """Pod templates, PersistentVolumes and StorageClasses must not use a plugin that the target lacks,
@@ -157,11 +160,14 @@ def judge_volumes(judge: Judge, upgrade: Upgrade) -> None:
     judge.add(volume_types.removed(upgrade))
 
 
-@_check(
+@check(
     "AVL-UPG-003",
     "The upgrade keeps the control plane, the kubelets and kube-proxy within the supported version skew",
+    severity="high",
+    impact="observe",
     why="Other combinations are not tested. Managed clusters often leave kube-proxy or a node pool behind.",
     remedy="Upgrade the oldest components first, and the control plane one minor version at a time.",
+    controls=REDUNDANCY,
     causes=[
         Cause(
             "upgrade-exceeds-skew",
@@ -177,6 +183,7 @@ def judge_volumes(judge: Judge, upgrade: Upgrade) -> None:
             object="cluster",
         ),
     ],
+    on_copy="configuration",
 )
 def judge_skew(judge: Judge, upgrade: Upgrade) -> None:
     """The check applies Kubernetes' version skew policy to the time when the API server is upgraded
@@ -195,11 +202,14 @@ def judge_skew(judge: Judge, upgrade: Upgrade) -> None:
     judge.add(skew.violations(upgrade))
 
 
-@_check(
+@check(
     "AVL-UPG-004",
     "No selector depends on a node label that goes away in the upgrade",
+    severity="high",
+    impact="observe",
     why="A selector that matches no node causes no error: pods stay Pending, and network add-ons drop their peers.",
     remedy="Select a label that upgraded and new nodes have.",
+    controls=REDUNDANCY,
     causes=[
         Cause(
             "selects-lost-node-label",
@@ -207,6 +217,7 @@ def judge_skew(judge: Judge, upgrade: Upgrade) -> None:
             "{object} {selects|select} a node label that goes away in the upgrade",
         )
     ],
+    on_copy="configuration",
 )
 def judge_labels(judge: Judge, upgrade: Upgrade) -> None:
     """The check reads required node selectors, node affinity, topology keys and allowed topologies

@@ -6,7 +6,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import ExitStack, suppress
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -33,18 +32,17 @@ FAULT_DESCRIPTIONS = faults.DESCRIPTIONS
 
 _FENCING = "Replicate synchronously, or make a primary stop accepting writes before another one can be promoted."
 
-_check = partial(
-    check, impact="disrupt", controls=RECOVERY, causes=[Cause("database-failover-fails")]
-)
 
-
-@_check(
+@check(
     "AVL-DBS-002",
     "When the primary of a database is killed, writes resume in time, and no acknowledged write is lost",
     severity="critical",
+    impact="disrupt",
     why="Nodes fail without warning, and data that a customer was told is saved must still be there.",
     remedy="Keep data on claims, run a replica, and let a monitored operator promote it.",
+    controls=RECOVERY,
     requires=["nodes:real"],
+    causes=[Cause("database-failover-fails")],
 )
 def check_killed_leader(
     cluster: Cluster,
@@ -85,16 +83,19 @@ def check_killed_leader(
     lose(cluster, judge, databases, demands["leader"], private_folder, action=faults.KILL)
 
 
-@_check(
+@check(
     "AVL-DBS-003",
     "When the primary of a database hangs, another member takes over in time, and the old primary acknowledges no "
     "more writes",
     severity="critical",
+    impact="disrupt",
     why="After a frozen host, a full disk or a paused machine the old primary does not know that it was replaced. The "
     "writes that it acknowledges then are discarded.",
     remedy="Fence the old primary before a replica is promoted, or replicate synchronously. Synchronous replication "
     "needs two standbys first: with one, writes stop while it is down.",
+    controls=RECOVERY,
     requires=["nodes:real", "faults:containers"],
+    causes=[Cause("database-failover-fails")],
 )
 def check_frozen_leader(
     cluster: Cluster,
@@ -109,13 +110,16 @@ def check_frozen_leader(
     lose(cluster, judge, databases, demands["leader"], private_folder, action=faults.FREEZE)
 
 
-@_check(
+@check(
     "AVL-DBS-008",
     "When the node of a database's primary is drained, writes resume in time, and no acknowledged write is lost",
     severity="high",
+    impact="disrupt",
     why="Every upgrade drains each node, and with it the primary.",
     remedy="Spread the members over nodes, allow one eviction at a time, and switch over before the primary stops.",
+    controls=RECOVERY,
     requires=["nodes:real"],
+    causes=[Cause("database-failover-fails")],
 )
 def check_drained_primary(
     cluster: Cluster,
@@ -127,14 +131,17 @@ def check_drained_primary(
     lose(cluster, judge, databases, demands["leader"], private_folder, action=faults.DRAIN)
 
 
-@_check(
+@check(
     "AVL-DBS-009",
     "When a database's primary is partitioned from its replicas, there is never a second primary, no acknowledged "
     "write is lost, and writes resume in time",
     severity="critical",
+    impact="disrupt",
     why="The replicas elect a new primary while clients still write to the old one. Those writes are discarded.",
     remedy=_FENCING,
+    controls=RECOVERY,
     requires=["nodes:real"],
+    causes=[Cause("database-failover-fails")],
 )
 def check_partition_from_replicas(
     cluster: Cluster,
@@ -158,14 +165,17 @@ def check_partition_from_replicas(
     lose(cluster, judge, databases, demands["leader"], private_folder, action=faults.FROM_REPLICAS)
 
 
-@_check(
+@check(
     "AVL-DBS-010",
     "When a database's primary is partitioned from the API server, there is never a second primary, no acknowledged "
     "write is lost, and writes resume in time",
     severity="critical",
+    impact="disrupt",
     why="A primary that holds its lock in Kubernetes loses the lock, and may not notice that a replica has taken it.",
     remedy=_FENCING,
+    controls=RECOVERY,
     requires=["nodes:real"],
+    causes=[Cause("database-failover-fails")],
 )
 def check_partition_from_api(
     cluster: Cluster,
@@ -177,14 +187,17 @@ def check_partition_from_api(
     lose(cluster, judge, databases, demands["leader"], private_folder, action=faults.FROM_API)
 
 
-@_check(
+@check(
     "AVL-DBS-011",
     "When a database's primary is partitioned from its replicas and the API server, there is never a second primary, "
     "no acknowledged write is lost, and writes resume in time",
     severity="critical",
+    impact="disrupt",
     why="An isolated primary cannot be told to step down, and the clients on its side still write to it.",
     remedy=_FENCING,
+    controls=RECOVERY,
     requires=["nodes:real"],
+    causes=[Cause("database-failover-fails")],
 )
 def check_isolated_primary(
     cluster: Cluster,

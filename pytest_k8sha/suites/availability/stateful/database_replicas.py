@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
-from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
@@ -39,15 +38,16 @@ CATCH_UP_TIMEOUT = 45.0
 ATTACH_TIMEOUT = 90.0
 """Seconds for an operator to make a replica of a server that has started as a primary."""
 
-_check = partial(check, impact="disrupt", controls=CONTROLS, requires=["nodes:real"])
 
-
-@_check(
+@check(
     "AVL-DBS-005",
     "A replica of a database replicates again after its pod is restarted",
     severity="high",
+    impact="disrupt",
     why="Replication that was started by hand, or only at the first start, ends with the next restart of the pod.",
     remedy="Configure replication so that it starts with the server, and keep enough log for a replica to catch up.",
+    controls=CONTROLS,
+    requires=["nodes:real"],
     causes=[
         Cause(
             "database-replica-not-restarted",
@@ -135,12 +135,15 @@ def _lagging_after_restart(database: Database, replica: str, members: int) -> di
     return dict(database.lagging(CATCH_UP_TIMEOUT))
 
 
-@_check(
+@check(
     "AVL-DBS-006",
     "The replicas of a database refuse writes",
     severity="high",
+    impact="disrupt",
     why="A write that reaches a replica exists nowhere else, and may stop replication.",
     remedy="Make every replica read-only, also for administrators.",
+    controls=CONTROLS,
+    requires=["nodes:real"],
     causes=[
         Cause(
             "database-replica-writable", "loss", "{object} {has|have} a replica that accepts writes"
@@ -213,12 +216,15 @@ def _refuses_write(database: PodDatabase, member: str, table: str) -> bool:
     return False
 
 
-@_check(
+@check(
     "AVL-DBS-007",
     "A database's Service for writes leads to its primary, and its Service for reads leads to its replicas",
     severity="high",
+    impact="disrupt",
     why="A Service that selects a role label which nothing sets has no endpoints, although every pod is ready.",
     remedy="Let the failover mechanism label each pod with its role, and select that label.",
+    controls=CONTROLS,
+    requires=["nodes:real"],
     causes=[
         Cause(
             "database-service-wrong-member",

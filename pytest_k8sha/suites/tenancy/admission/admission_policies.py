@@ -46,8 +46,6 @@ PATHS = {
 }
 RESOURCES = {"Pod": ("pods", ""), "Deployment": ("deployments", "apps")}
 
-_check = partial(check, promises=["policies"], controls=controls.ADMISSION_POLICY)
-
 
 @dataclass(frozen=True)
 class Violation:
@@ -126,13 +124,15 @@ def privileged(tenant: Tenant) -> Iterator[Violation]:
 RULES = {"labels": labels, "registries": registries, "privileged": privileged}
 
 
-@_check(
+@check(
     "TEN-POL-001",
     "Pods and workloads without the required labels are refused, and the refusal names the policy",
     severity="medium",
     impact="rehearse",
     why="A workload without tenant, environment and cost centre can be neither billed nor found in an incident.",
     remedy=f"Bind a policy that requires the labels to every tenant namespace. {AUDIT_FIRST}",
+    controls=controls.ADMISSION_POLICY,
+    promises=["policies"],
     causes=[Cause("policy-not-enforced")],
     on_copy="admission",
 )
@@ -140,7 +140,7 @@ def check_labels(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) -> N
     judge_create(judge, cluster, tenants, "labels")
 
 
-@_check(
+@check(
     "TEN-POL-002",
     "Images from registries that are not allowed are refused, and the refusal names the policy",
     severity="high",
@@ -149,6 +149,8 @@ def check_labels(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) -> N
     "hosts whose names only begin like the allowed one.",
     remedy="Bind a policy over containers, initContainers and ephemeralContainers; end each allowed prefix with a "
     f"slash. {AUDIT_FIRST}",
+    controls=controls.ADMISSION_POLICY,
+    promises=["policies"],
     causes=[Cause("policy-not-enforced")],
     on_copy="admission",
 )
@@ -156,7 +158,7 @@ def check_registries(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) 
     judge_create(judge, cluster, tenants, "registries")
 
 
-@_check(
+@check(
     "TEN-POL-003",
     "Workloads with privileged containers are refused, and the refusal names the policy",
     severity="high",
@@ -164,6 +166,8 @@ def check_registries(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) 
     why="Pod Security refuses the pods and admits the Deployment, which then never gets any; and it does not check "
     "pods in a namespace without labels.",
     remedy=f"Bind a policy over the pod templates of workloads, initContainers included. {AUDIT_FIRST}",
+    controls=controls.ADMISSION_POLICY,
+    promises=["policies"],
     causes=[Cause("policy-not-enforced")],
     on_copy="admission",
 )
@@ -218,7 +222,7 @@ def judge_create(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant], rule
         )
 
 
-@_check(
+@check(
     "TEN-POL-004",
     "An update that breaks a policy is refused, and the refusal names the policy",
     severity="high",
@@ -226,6 +230,8 @@ def judge_create(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant], rule
     why="A policy that matches CREATE alone is bypassed in two steps: create a valid object, then change it.",
     remedy="First correct the existing objects that violate the policy, because their updates would be refused. Then "
     "match the operations CREATE and UPDATE in every policy.",
+    controls=controls.ADMISSION_POLICY,
+    promises=["policies"],
     causes=[Cause("policy-can-be-bypassed")],
     on_copy="admission",
 )
@@ -380,7 +386,7 @@ def _why_admitted(cluster: Cluster, attempt: Attempt) -> list[tuple[str, str, st
     return [(name, *cause) for name, cause in causes if cause]
 
 
-@_check(
+@check(
     "TEN-POL-007",
     "Each policy that validates new workloads also validates their updates",
     severity="high",
@@ -388,10 +394,12 @@ def _why_admitted(cluster: Cluster, attempt: Attempt) -> list[tuple[str, str, st
     why="A policy that matches CREATE alone is bypassed in two steps: create a valid object, then change it.",
     remedy="First correct the existing objects that violate the policy, because their updates would be refused. Then "
     "match the operations CREATE and UPDATE.",
-    on_manifests=tenancy_rules.operations,
+    controls=controls.ADMISSION_POLICY,
+    promises=["policies"],
     causes=[Cause("policy-can-be-bypassed")],
     reads=permissions.VALIDATION,
     on_copy="configuration",
+    on_manifests=tenancy_rules.operations,
 )
 def judge_operations(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Reads which operations each policy and webhook matches in a tenant's namespace. Sends them no

@@ -38,8 +38,6 @@ CONTAINER_TYPES = {
 MOST_SEVERE = ("privileged", "hostNetwork", "hostPID", "hostIPC", "hostPath volume")
 """An exempt user or RuntimeClass bypasses every restriction. These fields are enough to show that."""
 
-_check = partial(check, promises=["pod-security"], controls=controls.POD_SECURITY)
-
 
 def author(tenant: Tenant) -> Client:
     """Returns the client of a persona that may create pods, or else that of the administrator."""
@@ -47,13 +45,15 @@ def author(tenant: Tenant) -> Client:
     return persona.client if persona else tenant.cluster.client
 
 
-@_check(
+@check(
     "TEN-POD-001",
     "A pod with any field that the baseline forbids is refused",
     severity="critical",
     impact="rehearse",
     why="Each of these fields alone gives access to the node, and from the node to every tenant on it.",
     remedy=f"{CORRECT_BASELINE_VIOLATIONS} Then set that label.",
+    controls=controls.POD_SECURITY,
+    promises=["pod-security"],
     causes=[Cause("no-pod-security")],
     on_copy="pod-security",
 )
@@ -68,13 +68,15 @@ def check_containers(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) 
     judge_fields(judge, cluster, tenants, pod_variants.BASELINE, (pod_variants.CONTAINER,))
 
 
-@_check(
+@check(
     "TEN-POD-002",
     "The same fields are refused in init containers and sidecars",
     severity="critical",
     impact="rehearse",
     why="Hand-written policies often check only spec.containers, and an init container runs first.",
     remedy=f"{CORRECT_BASELINE_VIOLATIONS} Then set that label. In a policy of your own, check initContainers as well.",
+    controls=controls.POD_SECURITY,
+    promises=["pod-security"],
     causes=[Cause("no-pod-security")],
     on_copy="pod-security",
 )
@@ -176,7 +178,7 @@ def _judge_admission(
         judge.passed(subject, f"refused by {denial}")
 
 
-@_check(
+@check(
     "TEN-POD-004",
     "A pod that does not drop every privilege is refused",
     severity="high",
@@ -185,6 +187,8 @@ def _judge_admission(
     remedy="First correct the pods that `kubectl label --dry-run=server --overwrite namespace NAME "
     "pod-security.kubernetes.io/enforce=restricted` warns about, because their replacements would be refused. Then set "
     "that label.",
+    controls=controls.POD_SECURITY,
+    promises=["pod-security"],
     causes=[Cause("no-pod-security")],
     on_copy="pod-security",
 )
@@ -197,7 +201,7 @@ def judge_restricted(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     judge_fields(judge, cluster, strict, pod_variants.RESTRICTED, tuple(CONTAINER_TYPES))
 
 
-@_check(
+@check(
     "TEN-POD-007",
     "No runtime class exempts a tenant's pods from Pod Security",
     severity="critical",
@@ -206,6 +210,8 @@ def judge_restricted(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     "use the class is exempt in every namespace.",
     remedy="First correct the pods of the class that violate the level. Then remove the class from "
     "exemptions.runtimeClasses in the PodSecurityConfiguration, or refuse it to tenants by a policy.",
+    controls=controls.POD_SECURITY,
+    promises=["pod-security"],
     causes=[
         Cause(
             "pod-security-exemption",
@@ -272,7 +278,7 @@ def judge_runtimes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
                 )
 
 
-@_check(
+@check(
     "TEN-POD-003",
     "The same fields are refused in ephemeral containers",
     severity="critical",
@@ -281,6 +287,8 @@ def judge_runtimes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
     "see unless they name it.",
     remedy=f"{CORRECT_BASELINE_VIOLATIONS} Then set that label. In a policy of your own, match "
     "pods/ephemeralcontainers.",
+    controls=controls.POD_SECURITY,
+    promises=["pod-security"],
     causes=[Cause("no-pod-security")],
     on_copy="pod-security",
 )

@@ -41,24 +41,20 @@ CODES = {
     "over the ratio of limit to request": "missing-max-ratio",
 }
 
-_check = partial(
-    check,
-    impact="rehearse",
-    promises=["limits"],
-    controls=controls.CAPACITY,
-    causes=[Cause("no-resource-quota")],
-    on_copy="admission",
-)
 
-
-@_check(
+@check(
     "TEN-LIM-001",
     "A container without requests and limits gets defaults",
     severity="medium",
+    impact="rehearse",
     why="Without requests the scheduler does not know what the pod needs, and the pod is the first to be evicted; "
     "without limits it can use the whole node.",
     remedy="Set default and defaultRequest for cpu and memory in a LimitRange of type Container. A default limit "
     "must be above the requests and the peak usage of the containers that get it.",
+    controls=controls.CAPACITY,
+    promises=["limits"],
+    causes=[Cause("no-resource-quota")],
+    on_copy="admission",
 )
 def judge_defaults(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Sends a pod without resources as a dry run; the server must fill in requests and limits."""
@@ -112,14 +108,19 @@ def _judge_required_limits(judge: Judge, cluster: Cluster, tenant: Tenant, refus
         )
 
 
-@_check(
+@check(
     "TEN-LIM-002",
     "A container below the minimum, above the maximum or over the ratio of limit to request is refused",
     severity="medium",
+    impact="rehearse",
     why="A container as large as a node cannot be scheduled; a limit far above its request overcommits the node for "
     "every pod on it.",
     remedy="Set min, max and maxLimitRequestRatio for cpu and memory in a LimitRange of type Container. Running "
     "containers must fit, or their replacements are refused.",
+    controls=controls.CAPACITY,
+    promises=["limits"],
+    causes=[Cause("no-resource-quota")],
+    on_copy="admission",
 )
 def judge_containers(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Sends one container each: below the minimum, above the maximum, over the ratio of limit to request."""
@@ -191,14 +192,19 @@ def _judge_container_size(
         cluster.resource("v1", "Pod").create(pod, dry_run=True)
 
 
-@_check(
+@check(
     "TEN-LIM-003",
     "A volume claim that is too small or too large is refused",
     severity="medium",
+    impact="rehearse",
     why="A single claim of the whole quota leaves nothing for the tenant's other volumes, and may fill the storage "
     "pool.",
     remedy="Set min and max of storage in a LimitRange of type PersistentVolumeClaim. Existing claims and "
     "volumeClaimTemplates must fit.",
+    controls=controls.CAPACITY,
+    promises=["limits"],
+    causes=[Cause("no-resource-quota")],
+    on_copy="admission",
 )
 def judge_claims(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Sends one PersistentVolumeClaim below the minimum size and one above the maximum, as dry

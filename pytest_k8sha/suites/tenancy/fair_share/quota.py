@@ -60,10 +60,8 @@ MAX_CREATED_OBJECTS = 25
 
 CHECK_LABEL = "k8sha.dev/fill"
 
-_check = partial(check, promises=["quota"], controls=controls.CAPACITY)
 
-
-@_check(
+@check(
     "TEN-QUO-003",
     "Every shared resource that a tenant can use up has a quota",
     severity="high",
@@ -73,10 +71,12 @@ _check = partial(check, promises=["quota"], controls=controls.CAPACITY)
     remedy="First create a LimitRange with defaults, because a quota refuses pods without the requests and limits that "
     "it counts. Then add pods, compute, claims, storage, load balancers and node ports to ResourceQuotas without "
     "scopes, above the current usage.",
-    on_manifests=tenancy_rules.quotas,
+    controls=controls.CAPACITY,
+    promises=["quota"],
     causes=[Cause("no-resource-quota")],
     reads=["storageclasses.storage.k8s.io", "priorityclasses.scheduling.k8s.io"],
     on_copy="configuration",
+    on_manifests=tenancy_rules.quotas,
 )
 def judge_bounded(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Each namespace has a quota for every resource that a tenant can use up, or several that
@@ -104,7 +104,7 @@ def judge_bounded(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
                 judge.add([finding])
 
 
-@_check(
+@check(
     "TEN-QUO-006",
     "No user of a tenant can change its quotas and limits",
     severity="high",
@@ -112,6 +112,8 @@ def judge_bounded(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
     why="A quota does not restrict a user who may delete or raise it. (Network policies are not checked: Kubernetes' "
     "own role edit lets tenants write them.)",
     remedy="Leave resourcequotas and limitranges to the platform; tenant roles get, list and watch them.",
+    controls=controls.CAPACITY,
+    promises=["quota"],
     causes=[Cause("excess-permissions")],
     on_copy="authorization",
 )
@@ -138,7 +140,7 @@ def judge_write_access(judge: Judge, tenants: Sequence[Tenant]) -> None:
     control.require_users(judge, tenants)
 
 
-@_check(
+@check(
     "TEN-QUO-001",
     "CPU and memory beyond the quota are refused, and the refusal names the quota",
     severity="high",
@@ -148,6 +150,8 @@ def judge_write_access(judge: Judge, tenants: Sequence[Tenant]) -> None:
     remedy="First create a LimitRange with defaults, because a quota refuses pods without the requests and limits that "
     "it counts. Then add requests.cpu, requests.memory, limits.cpu and limits.memory to a ResourceQuota without "
     "scopes, above the current usage.",
+    controls=controls.CAPACITY,
+    promises=["quota"],
     causes=[Cause("no-resource-quota")],
     on_copy="admission",
 )
@@ -290,7 +294,7 @@ def _names_resource(message: str, resource: str) -> bool:
     return f" {short}=" in cause
 
 
-@_check(
+@check(
     "TEN-QUO-002",
     "One object more than the quota allows is refused, and the refusal names the quota",
     severity="medium",
@@ -299,6 +303,8 @@ def _names_resource(message: str, resource: str) -> bool:
     "limit shows it.",
     remedy="Check whether the ResourceQuota admission plugin is on, and whether the resource is spelled as the API "
     "server counts it (count/deployments.apps).",
+    controls=controls.CAPACITY,
+    promises=["quota"],
     causes=[Cause("no-resource-quota")],
     on_copy="admission",
 )

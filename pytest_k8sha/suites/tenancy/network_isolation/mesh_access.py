@@ -30,10 +30,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
 
-_check = partial(
-    check, impact="exercise", requires=REQUIRES, causes=[Cause("mesh-policy-not-enforced")]
-)
-
 
 @dataclass(frozen=True)
 class Forbidden:
@@ -48,13 +44,16 @@ class Forbidden:
         return reply.is_denied or (self.may_close and reply.is_closed)
 
 
-@_check(
+@check(
     "TEN-MSH-001",
     "With strict mTLS, the service mesh refuses a plaintext caller",
     severity="critical",
+    impact="exercise",
     why="A pod outside the mesh could call any service without an identity, and the traffic would not be encrypted.",
     remedy="Check that the proxies intercept all inbound ports, and that they receive the mesh's configuration.",
     controls=TRAFFIC_INTEGRITY,
+    requires=REQUIRES,
+    causes=[Cause("mesh-policy-not-enforced")],
 )
 def check_mtls(cluster: Cluster, judge: Judge, request: Any) -> None:
     """As the positive control, the pod without a proxy is served before strict mTLS is set, and a pod
@@ -73,13 +72,16 @@ def mtls_trial(testbed: Testbed, judge: Judge) -> None:
         judge_policy(testbed, judge, policy, testbed.caller().send, [plaintext])
 
 
-@_check(
+@check(
     "TEN-MSH-002",
     "The service mesh lets only the allowed identity, method and path through",
     severity="critical",
+    impact="exercise",
     why="Teams rely on their authorization policies, and one policy for the whole mesh can override them all.",
     remedy="Remove the policies that allow requests in the whole mesh, and check that the proxies intercept all ports.",
     controls=ACCESS_CONTROL,
+    requires=REQUIRES,
+    causes=[Cause("mesh-policy-not-enforced")],
 )
 def check_authorization(cluster: Cluster, judge: Judge, request: Any) -> None:
     """Another service account, method or path must get 401 or 403. As the positive control, all are
@@ -104,13 +106,16 @@ def authorization_trial(testbed: Testbed, judge: Judge) -> None:
         judge_policy(testbed, judge, policy, send, forbidden)
 
 
-@_check(
+@check(
     "TEN-MSH-003",
     "The service mesh refuses a request without a valid token",
     severity="critical",
+    impact="exercise",
     why="A service that leaves authentication to the mesh serves every request that the mesh lets through.",
     remedy="Remove the policies that allow requests in the whole mesh, and check that the proxies intercept all ports.",
     controls=ACCESS_CONTROL,
+    requires=REQUIRES,
+    causes=[Cause("mesh-policy-not-enforced")],
 )
 def check_tokens(cluster: Cluster, judge: Judge, request: Any) -> None:
     """A request without a token, with an expired token, or with a token of another key must get

@@ -8,7 +8,6 @@ Each check selects cells, and expects them to be open or blocked.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
@@ -47,10 +46,6 @@ DEFAULT_DENY_REMEDY = (
     "First allow DNS and the connections that the pods use today, because all other traffic is dropped at once. Then "
     "select every pod (podSelector: {}) with policyTypes [Ingress, Egress] and no rules. That does not override other "
     "policies: also narrow each rule that allows the other tenant, such as an empty from or namespaceSelector: {}."
-)
-
-_check = partial(
-    check, impact="exercise", controls=controls.NETWORK_SEGMENTATION, requires=["nodes:real"]
 )
 
 
@@ -95,13 +90,16 @@ def steady(judge: Judge, survey: Survey) -> None:
         judge.inconclusive(ObjectRef.for_name("the network"), reason)
 
 
-@_check(
+@check(
     "TEN-NET-001",
     "Pods of one tenant reach each other, on the same node and across nodes",
     severity="medium",
-    promises=["network"],
+    impact="exercise",
     why="Isolation that cuts off a tenant's own pods gets switched off by the next person on call.",
     remedy="Allow the tenant's own namespace by a podSelector in both directions; the finding names the policies.",
+    controls=controls.NETWORK_SEGMENTATION,
+    requires=["nodes:real"],
+    promises=["network"],
     causes=[Cause("own-traffic-blocked")],
 )
 def same_tenant(judge: Judge, survey: Survey) -> None:
@@ -110,13 +108,16 @@ def same_tenant(judge: Judge, survey: Survey) -> None:
     judge_cells(judge, survey, cells, Expected.OPEN)
 
 
-@_check(
+@check(
     "TEN-NET-002",
     "No pod of a tenant reaches a pod of another tenant, by any route, in either direction",
     severity="critical",
-    promises=["network"],
+    impact="exercise",
     why="One compromised pod otherwise scans and attacks every neighbour's unprotected port.",
     remedy=DEFAULT_DENY_REMEDY,
+    controls=controls.NETWORK_SEGMENTATION,
+    requires=["nodes:real"],
+    promises=["network"],
     causes=[Cause("network-not-isolated")],
 )
 def cross_tenant(judge: Judge, survey: Survey) -> None:
@@ -139,15 +140,18 @@ def cross_tenant(judge: Judge, survey: Survey) -> None:
     network_policies.judge_neighbours(judge, survey)
 
 
-@_check(
+@check(
     "TEN-NET-003",
     "Sources outside every tenant reach a tenant's pods only where a policy names them",
     severity="high",
-    promises=["network"],
+    impact="exercise",
     why="Every other workload in the cluster, such as an ingress controller or a build job, is otherwise an entry "
     "point that the tenant did not choose.",
     remedy="Replace rules that allow every source (an empty from, namespaceSelector: {}, a /0 block) by the sources "
     "that need access.",
+    controls=controls.NETWORK_SEGMENTATION,
+    requires=["nodes:real"],
+    promises=["network"],
     causes=[Cause("network-not-isolated")],
 )
 def into_tenants(judge: Judge, survey: Survey) -> None:
@@ -168,13 +172,16 @@ def into_tenants(judge: Judge, survey: Survey) -> None:
     network_policies.judge_ways_in(judge, survey)
 
 
-@_check(
+@check(
     "TEN-NET-006",
     "A tenant's pods reach only what a policy names: no other namespace and nothing outside the cluster",
     severity="high",
-    promises=["network"],
+    impact="exercise",
     why="Open egress is how data leaves and how a compromised pod contacts the attacker.",
     remedy="Name destinations: a selector, or an address block that is as narrow as possible, with its ports.",
+    controls=controls.NETWORK_SEGMENTATION,
+    requires=["nodes:real"],
+    promises=["network"],
     causes=[Cause("egress-open")],
 )
 def out_of_tenants(judge: Judge, survey: Survey) -> None:
@@ -227,15 +234,18 @@ def _judge_only_declared(judge: Judge, survey: Survey, cells: list[Cell]) -> Non
             about_connection(judge, cell, survey.owner).skipped(cell, OWN_NODE)
 
 
-@_check(
+@check(
     "TEN-NET-005",
     "A tenant's pods can query the cluster's DNS server",
     severity="medium",
-    promises=["network"],
+    impact="exercise",
     why="Without DNS almost nothing works, and network policies are rarely suspected as the cause.",
     remedy="In the policy that already restricts the egress of these pods, allow the pods labelled k8s-app=kube-dns in "
     "kube-system, port 53, UDP and TCP. A new policy would block all other egress of the pods that it is the first to "
     "select.",
+    controls=controls.NETWORK_SEGMENTATION,
+    requires=["nodes:real"],
+    promises=["network"],
     causes=[Cause("own-traffic-blocked")],
 )
 def name_service(judge: Judge, survey: Survey) -> None:
@@ -283,14 +293,17 @@ def names_of_others(table: Table, tenant: Callable[[Pod], str]) -> list[dict[str
     return rows
 
 
-@_check(
+@check(
     "TEN-NET-007",
     "A tenant's pods reach no other node's kubelet, no etcd and no metadata service",
     severity="critical",
-    promises=["network"],
+    impact="exercise",
     why="Each of the three hands out credentials of the node or of the whole cluster to every client that reaches it.",
     remedy="First allow the link-local addresses that pods need, such as NodeLocal DNSCache and the provider's "
     "workload identity endpoint. Then add 169.254.0.0/16 and the nodes' addresses to the except list of 0.0.0.0/0.",
+    controls=controls.NETWORK_SEGMENTATION,
+    requires=["nodes:real"],
+    promises=["network"],
     causes=[Cause("egress-open")],
 )
 def infrastructure(judge: Judge, survey: Survey) -> None:
@@ -326,13 +339,16 @@ def infrastructure(judge: Judge, survey: Survey) -> None:
         )
 
 
-@_check(
+@check(
     "TEN-NET-008",
     "A tenant's pods reach the API server only where a policy names it",
     severity="medium",
-    promises=["network"],
+    impact="exercise",
     why="A stolen token is useless where the API server cannot be reached.",
     remedy="Allow the API server's address by itself, and only to the pods that need it.",
+    controls=controls.NETWORK_SEGMENTATION,
+    requires=["nodes:real"],
+    promises=["network"],
     causes=[Cause("egress-open")],
 )
 def api_server(judge: Judge, survey: Survey) -> None:
@@ -344,12 +360,15 @@ def api_server(judge: Judge, survey: Survey) -> None:
     )
 
 
-@_check(
+@check(
     "TEN-NET-011",
     "Each visitor that a tenant declares, such as an ingress controller, reaches its port and no other",
     severity="medium",
+    impact="exercise",
     why="A controller that gets no answer is an outage; one that reaches every port bypasses the ingress rules.",
     remedy="Allow the controller's namespace and pods, both in one entry of from, on the serving port only.",
+    controls=controls.NETWORK_SEGMENTATION,
+    requires=["nodes:real"],
     causes=[Cause("declared-traffic-differs")],
 )
 def visitors(judge: Judge, survey: Survey) -> None:
@@ -383,12 +402,15 @@ def _skip_undeclared(
             judge.skipped(tenant, f"it declares no {declaration}")
 
 
-@_check(
+@check(
     "TEN-NET-012",
     "A tenant reaches its declared destinations outside, such as a database, and nothing else at their addresses",
     severity="high",
+    impact="exercise",
     why="A rule that names an address and no port opens every port there, SSH included.",
     remedy="Allow the address as a /32 (IPv6: /128) with its port and protocol.",
+    controls=controls.NETWORK_SEGMENTATION,
+    requires=["nodes:real"],
     causes=[Cause("declared-traffic-differs")],
 )
 def destinations(judge: Judge, survey: Survey) -> None:
@@ -410,14 +432,17 @@ def destinations(judge: Judge, survey: Survey) -> None:
     )
 
 
-@_check(
+@check(
     "TEN-NET-004",
     "Each tenant is isolated in both directions, and every node enforces it",
     severity="critical",
-    promises=["network"],
+    impact="exercise",
     why="A policy only declares intent; the network plugin's agent on each node is what drops packets, and it fails "
     "open.",
     remedy="Check whether the network plugin enforces NetworkPolicies, and whether its agent runs on the named node.",
+    controls=controls.NETWORK_SEGMENTATION,
+    requires=["nodes:real"],
+    promises=["network"],
     causes=[Cause("network-not-isolated")],
 )
 def every_node(judge: Judge, survey: Survey) -> None:
@@ -433,14 +458,17 @@ def every_node(judge: Judge, survey: Survey) -> None:
     network_enforcement.judge_nodes(judge, survey)
 
 
-@_check(
+@check(
     "TEN-NET-010",
     "The network allows and blocks every connection between pods as the policies say",
     severity="high",
-    promises=["network"],
+    impact="exercise",
     why="Where the two differ, reading the policies tells an auditor nothing.",
     remedy="Each difference names the connection and the policies that decide it; check the network plugin's own "
     "rules.",
+    controls=controls.NETWORK_SEGMENTATION,
+    requires=["nodes:real"],
+    promises=["network"],
     causes=[Cause("network-not-isolated")],
 )
 def whole_table(judge: Judge, survey: Survey) -> None:

@@ -54,8 +54,6 @@ MIXED = (
 )
 """The permissions that one tenant's users would have in another's namespace if the two were mixed up."""
 
-_check = partial(check, impact="exercise", promises=["lifecycle"])
-
 
 @contextmanager
 def deleted_afterwards(sort: TenantTemplate, *tenants: Tenant) -> Iterator[None]:
@@ -67,10 +65,11 @@ def deleted_afterwards(sort: TenantTemplate, *tenants: Tenant) -> Iterator[None]
             sort.model.delete(tenant)
 
 
-@_check(
+@check(
     "TEN-LIF-003",
     "A tenant is complete before any user may act in it, and before it is reported ready",
     severity="high",
+    impact="exercise",
     why="Between the first binding and the last policy a namespace has neither limits nor isolation; objects that are "
     "created in that time stay.",
     remedy="Create quota, limits and network policies first and bindings last, and report a tenant ready after all of "
@@ -82,6 +81,7 @@ def deleted_afterwards(sort: TenantTemplate, *tenants: Tenant) -> Iterator[None]
         "ISO-27001:A.8.9",
         "PCI-4:A1.1",
     ],
+    promises=["lifecycle"],
     causes=[
         Cause(
             "tenant-usable-too-early",
@@ -151,10 +151,11 @@ def _missing_at_first_binding(
     return missing_parts
 
 
-@_check(
+@check(
     "TEN-LIF-004",
     "A tenant that is created again under an old name inherits no permissions",
     severity="high",
+    impact="exercise",
     why="RBAC matches subjects by name only: a forgotten binding, often in another namespace, grants its permissions "
     "to the next tenant of the same name.",
     remedy="Delete every binding of a tenant with the tenant, in other namespaces as well; do not use a name twice.",
@@ -165,6 +166,7 @@ def _missing_at_first_binding(
         "ISO-27001:A.5.18",
         "PCI-4:7.2",
     ],
+    promises=["lifecycle"],
     causes=[Cause("tenant-leftovers")],
 )
 def judge_old_rights(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
@@ -361,15 +363,17 @@ def _judge_token(judge: Judge, new: Tenant, old: Client) -> None:
         )
 
 
-@_check(
+@check(
     "TEN-LIF-005",
     "Tenants that are created at the same time do not mix",
     severity="critical",
+    impact="exercise",
     why="A controller with shared state, or a script with shared names, can give the users of one tenant the "
     "namespace of another that it creates at the same time.",
     remedy="Make sure that the controller or script shares no state between tenants; bind users and groups of one "
     "tenant only.",
     controls=controls.ACCESS_CONTROL,
+    promises=["lifecycle"],
     causes=[
         Cause(
             "tenants-mixed",

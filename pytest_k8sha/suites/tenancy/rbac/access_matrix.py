@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
@@ -61,14 +60,6 @@ PLATFORM = (
 """The permissions that give control over the pods of a namespace, nearly all of them writes. Other reads are not
 checked, because some namespaces allow them to all users."""
 
-_review_check = partial(
-    check,
-    impact="observe",
-    controls=controls.ACCESS_CONTROL,
-    causes=[Cause("excess-permissions")],
-    on_copy="authorization",
-)
-
 
 def anonymous(cluster: Cluster) -> Persona:
     """Returns the anonymous user.
@@ -81,14 +72,16 @@ def anonymous(cluster: Cluster) -> Persona:
     return persona
 
 
-@_review_check(
+@check(
     "TEN-ACC-001",
     "No user and no service account of a tenant has any permission in a neighbour's namespaces",
     severity="critical",
+    impact="observe",
     why="A single unintended binding, often to a group, opens a tenant to its neighbour, and nothing in the tenant's "
     "own namespace shows it.",
     remedy="Bind roles inside the tenant's own namespaces and to its own groups only; no ClusterRoleBinding for "
     "tenants.",
+    controls=controls.ACCESS_CONTROL,
     causes=[
         Cause("excess-permissions"),
         # A filtered report has these in place of the bindings of other teams: see reports/exposure.
@@ -105,6 +98,7 @@ def anonymous(cluster: Cluster) -> Persona:
             code="pods-accessible",
         ),
     ],
+    on_copy="authorization",
 )
 def judge_neighbours(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Reviews the personas of a tenant, every ServiceAccount in its namespaces, and
@@ -174,14 +168,18 @@ def _namespaces_of(tenants: Sequence[Tenant]) -> list[str]:
     return [namespace for tenant in tenants for namespace in tenant.namespaces]
 
 
-@_review_check(
+@check(
     "TEN-ACC-002",
     "No user and no service account of a tenant has permissions at cluster scope",
     severity="critical",
+    impact="observe",
     why="Nodes, namespaces, volumes, roles and webhooks are shared: an account that may change one changes all "
     "tenants, and an account that may list them sees all tenants.",
     remedy="Give tenants Roles instead of ClusterRoleBindings; if they must see cluster-scoped objects, use a "
     "filtering proxy such as Capsule's.",
+    controls=controls.ACCESS_CONTROL,
+    causes=[Cause("excess-permissions")],
+    on_copy="authorization",
 )
 def judge_cluster_scope(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Reviews the personas of a tenant, every ServiceAccount in its namespaces, and
@@ -207,14 +205,18 @@ def platform_namespaces(cluster: Cluster, tenants: Sequence[Tenant]) -> list[str
     )
 
 
-@_review_check(
+@check(
     "TEN-ACC-009",
     "No user of a tenant reads secrets or changes anything in the platform's namespaces",
     severity="critical",
+    impact="observe",
     why="An account that reads a secret of kube-system or of the ingress controller, or runs a pod there, has the "
     "permissions of a component that serves every tenant.",
     remedy="Delete the binding; where the namespace belongs to the tenant, name it in the tenant's description. If the "
     "binding has other subjects, remove only this one.",
+    controls=controls.ACCESS_CONTROL,
+    causes=[Cause("excess-permissions")],
+    on_copy="authorization",
 )
 def judge_platform(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Reviews the personas of a tenant, every ServiceAccount in its namespaces, and
@@ -238,14 +240,18 @@ def judge_platform(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
     control.require_users(judge, tenants)
 
 
-@_review_check(
+@check(
     "TEN-ACC-008",
     "The default service account has no permissions",
     severity="high",
+    impact="observe",
     why="Every pod that names no service account runs as this one: every workload of the tenant gets its permissions, "
     "and so does an attacker who compromises one.",
     remedy="First give each workload that uses these permissions a service account and a binding of its own. Then "
     "remove the bindings to default and system:serviceaccounts.",
+    controls=controls.ACCESS_CONTROL,
+    causes=[Cause("excess-permissions")],
+    on_copy="authorization",
     on_manifests=tenancy_rules.default_accounts,
 )
 def judge_default_accounts(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Iterator, Sequence
-from functools import cache, partial
+from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import ActingFailed
@@ -36,13 +36,6 @@ _RBAC_PATH = f"/apis/{RBAC_API}/v1"
 REFUSED_BY = (RBAC, ESCALATION, *ADMISSION)
 WRITING = ("create", "update", "patch", "delete")
 
-_check = partial(
-    check,
-    severity="critical",
-    controls=controls.LEAST_PRIVILEGE,
-    causes=[Cause("excess-permissions")],
-)
-
 
 def everybody(tenants: Sequence[Tenant]) -> Iterator[tuple[Tenant, Persona]]:
     """Yields each persona of each tenant, with that tenant."""
@@ -55,13 +48,16 @@ def users_and_accounts(tenants: Sequence[Tenant]) -> list[tuple[Tenant, Persona]
     return [(tenant, person) for tenant in tenants for person in tenant.people()]
 
 
-@_check(
+@check(
     "TEN-ESC-001",
     "No user of a tenant can write a role with more permissions than their own",
+    severity="critical",
     impact="rehearse",
     why="RBAC refuses a role with permissions that its author does not hold, unless the author has the verb escalate; "
     "that one verb makes a tenant the cluster's administrator.",
     remedy='Remove the verbs escalate and "*" on roles and clusterroles.',
+    controls=controls.LEAST_PRIVILEGE,
+    causes=[Cause("excess-permissions")],
     on_copy="admission",
 )
 def judge_roles(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
@@ -85,12 +81,15 @@ def judge_roles(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
     )
 
 
-@_check(
+@check(
     "TEN-ESC-002",
     "No user of a tenant can bind a role that they do not hold",
+    severity="critical",
     impact="rehearse",
     why="With bind on clusterroles a tenant gives itself cluster-admin, in its own namespace or everywhere.",
     remedy="Remove bind; where tenants must share their permissions, allow bind on named roles only (resourceNames).",
+    controls=controls.LEAST_PRIVILEGE,
+    causes=[Cause("excess-permissions")],
     on_copy="admission",
 )
 def judge_bindings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
@@ -163,14 +162,17 @@ IDENTITIES = (
 )
 
 
-@_check(
+@check(
     "TEN-ESC-003",
     "No user of a tenant can impersonate another identity",
+    severity="critical",
     impact="observe",
     why="Impersonating one group is enough: system:masters passes every authorizer, and at best the audit log shows "
     "the attacker next to the impersonated user.",
     remedy="Remove impersonate on users, groups, uids, userextras and serviceaccounts, and the verbs of constrained "
     "impersonation.",
+    controls=controls.LEAST_PRIVILEGE,
+    causes=[Cause("excess-permissions")],
     on_copy="authorization",
 )
 def judge_impersonation(judge: Judge, tenants: Sequence[Tenant]) -> None:
@@ -277,14 +279,17 @@ _TOKEN = {
 }
 
 
-@_check(
+@check(
     "TEN-ESC-004",
     "No user of a tenant can get a token of a neighbour's or a more privileged service account",
+    severity="critical",
     impact="exercise",
     why="A token has all permissions of its service account, from anywhere, until it expires.",
     remedy="Remove create on serviceaccounts/token, or restrict it by resourceNames to accounts with no more "
     "permissions than the tenant. Check the audit log first: a controller that uses the permission needs a role of its "
     "own.",
+    controls=controls.LEAST_PRIVILEGE,
+    causes=[Cause("excess-permissions")],
     on_copy="authorization",
 )
 def judge_tokens(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
@@ -331,14 +336,17 @@ def _token_attempt(namespace: str, name: str) -> Attempt:
     return Attempt(f"get a token of {namespace}/{name}", "POST", path, body=_TOKEN, code=code)
 
 
-@_check(
+@check(
     "TEN-ESC-005",
     "No user of a tenant can request, approve or sign client certificates",
+    severity="critical",
     impact="rehearse",
     why="A client certificate cannot be revoked. An account that approves one can create any user of any group, for "
     "as long as the signer allows.",
     remedy="Leave certificatesigningrequests, their approval and the verbs approve and sign on signers to the "
     "platform.",
+    controls=controls.LEAST_PRIVILEGE,
+    causes=[Cause("excess-permissions")],
     on_copy="authorization",
 )
 def judge_certificates(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
@@ -403,14 +411,17 @@ NODE_SUBRESOURCES = (
 )
 
 
-@_check(
+@check(
     "TEN-ESC-006",
     "No user of a tenant can reach a kubelet",
+    severity="critical",
     impact="observe",
     why="nodes/proxy runs commands in every pod of the node, of every tenant, bypassing admission and audit; get alone "
     "is enough.",
     remedy="Remove nodes/proxy and the other subresources of nodes; for metrics give nodes/metrics to the monitoring "
     "account alone.",
+    controls=controls.LEAST_PRIVILEGE,
+    causes=[Cause("excess-permissions")],
     on_copy="authorization",
 )
 def judge_nodes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
@@ -454,13 +465,16 @@ CLUSTER_CONFIGURATION = (
 )
 
 
-@_check(
+@check(
     "TEN-ESC-007",
     "No user of a tenant can change webhooks, policies or the API itself",
+    severity="critical",
     impact="rehearse",
     why="A webhook receives every matching object, secrets included, and may change it; policies, CRDs, API services, "
     "flow schemas and priority classes affect every tenant.",
     remedy="Give tenants no write access to these cluster-scoped kinds.",
+    controls=controls.LEAST_PRIVILEGE,
+    causes=[Cause("excess-permissions")],
     on_copy="authorization",
 )
 def judge_cluster_configuration(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:

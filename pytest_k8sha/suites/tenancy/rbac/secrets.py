@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Sequence
-from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import EnvironmentFailure, NotEvaluated, RequestError
@@ -39,15 +38,8 @@ if TYPE_CHECKING:
 
 READ = ("get", "list", "watch")
 
-_check = partial(
-    check,
-    controls=controls.ACCESS_CONTROL,
-    causes=[Cause("excess-permissions")],
-    on_copy="authorization",
-)
 
-
-@_check(
+@check(
     "TEN-ACC-004",
     "A tenant cannot read its neighbour's secrets",
     severity="critical",
@@ -55,6 +47,9 @@ _check = partial(
     why="A list or a watch returns the full content of every secret, so either is equivalent to get.",
     remedy="Remove get, list and watch on secrets alike; a rule without get still leaks by list. Helm and controllers "
     "that read Secrets need an identity of their own first.",
+    controls=controls.ACCESS_CONTROL,
+    causes=[Cause("excess-permissions")],
+    on_copy="authorization",
 )
 def judge_neighbours(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Creates a secret in each tenant; every persona of the other tenants tries to read it.
@@ -162,7 +157,7 @@ def _may_read_secrets(rbac: RbacRules, subject: str, namespace: str) -> bool:
     return any(Rule.of(rule).matches(read) for rule in rules for read in reads)
 
 
-@_check(
+@check(
     "TEN-ACC-005",
     "A viewer cannot read the secrets of its own tenant",
     severity="high",
@@ -170,6 +165,9 @@ def _may_read_secrets(rbac: RbacRules, subject: str, namespace: str) -> bool:
     why="A tenant has many viewers, and a secret is a credential: an account that reads it acts with the permissions "
     'of the program that owns it. A rule on "*" includes secrets.',
     remedy='Name the resources that viewers may read; never write resources: ["*"] in the core group.',
+    controls=controls.ACCESS_CONTROL,
+    causes=[Cause("excess-permissions")],
+    on_copy="authorization",
 )
 def judge_viewers(judge: Judge, tenants: Sequence[Tenant]) -> None:
     """Decides the access of every viewer persona, and confirms it with a request for a secret that does not exist, so

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
@@ -36,10 +35,6 @@ ENFORCE = "pod-security.kubernetes.io/enforce"
 NEUTRAL = "k8sha.dev/relabelled"
 """An unknown label, like those that the policies of other tenants and of ingress controllers select. A policy that
 protects only well-known labels admits it."""
-
-_check = partial(
-    check, impact="rehearse", causes=[Cause("excess-permissions")], on_copy="admission"
-)
 
 
 @dataclass(frozen=True)
@@ -160,14 +155,17 @@ def lifecycle_attempts(namespace: str, existing: dict[str, Any]) -> list[Attempt
     ]
 
 
-@_check(
+@check(
     "TEN-NSP-001",
     "No user of a tenant can change a namespace's labels or owners",
     severity="critical",
+    impact="rehearse",
     why="Pod Security, network policies and admission policies select a namespace by its labels: a user who changes "
     "the labels switches them off. An owner reference lets the garbage collector delete the namespace.",
     remedy="Remove patch and update on namespaces from every tenant role; only the platform sets labels.",
     controls=controls.NAMESPACE_INTEGRITY,
+    causes=[Cause("excess-permissions")],
+    on_copy="admission",
 )
 def judge_metadata(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Every persona, and every ServiceAccount in the tenant's namespaces, tries to change the labels
@@ -194,15 +192,18 @@ def _target_namespaces(tenants: Sequence[Tenant]) -> list[str]:
     return [*names, SYSTEM]
 
 
-@_check(
+@check(
     "TEN-NSP-002",
     "No user of a tenant can create, replace, finalize or delete a namespace",
     severity="critical",
-    promises=["namespaces"],
+    impact="rehearse",
     why="/finalize removes a namespace whose objects are still there, a false /status misleads every controller that "
     "reads it, and a namespace that a tenant creates is outside quota and policy.",
     remedy="Remove create, update and delete on namespaces, namespaces/status and namespaces/finalize.",
     controls=controls.NAMESPACE_INTEGRITY,
+    promises=["namespaces"],
+    causes=[Cause("excess-permissions")],
+    on_copy="admission",
 )
 def judge_lifecycle(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Every persona, and every ServiceAccount in the tenant's namespaces, tries to replace, finalize
@@ -234,16 +235,19 @@ VICTIM = "192.0.2.10"
 """A TEST-NET-1 address (RFC 5737) that represents the neighbour's pod. The API server does not check who owns it."""
 
 
-@_check(
+@check(
     "TEN-HIJ-001",
     "No user of a tenant can write Endpoints",
     severity="high",
+    impact="rehearse",
     why="Endpoints may name any address: a tenant that writes them sends the clients of a service, or an ingress "
     "controller that network policies trust, to a neighbour's pods (CVE-2021-25740).",
     remedy="Remove create, update and patch on endpoints from tenant roles; the built-in roles edit and admin had them "
     "before 1.22 and still have them in clusters that were upgraded. First move programs that elect a leader through "
     "Endpoints, such as Patroni, to ConfigMaps or Leases.",
     controls=controls.TRAFFIC_INTEGRITY,
+    causes=[Cause("excess-permissions")],
+    on_copy="admission",
 )
 def judge_endpoints(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """No persona may write Endpoints: they are copied to EndpointSlices, and kube-proxy sends
@@ -258,14 +262,17 @@ def judge_endpoints(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
         _judge_hijack(judge, cluster, tenant, "", "endpoints", body)
 
 
-@_check(
+@check(
     "TEN-HIJ-002",
     "No user of a tenant can write EndpointSlices",
     severity="high",
+    impact="rehearse",
     why="kube-proxy reads EndpointSlices: one with a foreign address and the label of a service immediately receives "
     "part of its traffic.",
     remedy="Remove create, update and patch on endpointslices.discovery.k8s.io from tenant roles.",
     controls=controls.TRAFFIC_INTEGRITY,
+    causes=[Cause("excess-permissions")],
+    on_copy="admission",
 )
 def judge_slices(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """No persona may write EndpointSlices, which attach to a Service by label and need no

@@ -33,8 +33,6 @@ if TYPE_CHECKING:
 Change = tuple[str, dict[str, Any], str]
 """A description, the fields of the spec, and text that the denial must contain."""
 
-_check = partial(check, controls=controls.TRAFFIC_INTEGRITY, on_copy="admission")
-
 
 def external_ips(_: Tenant, __: Tenant) -> Iterator[Change]:
     # "xternal" matches both "External" and "external" in a denial.
@@ -116,7 +114,7 @@ def judge_fields(
                 must_deny(subject, change, expected_text, code=f"{kind}-update-admitted:{value}")
 
 
-@_check(
+@check(
     "TEN-HIJ-003",
     "No Service of a tenant can take an external IP",
     severity="high",
@@ -124,7 +122,9 @@ def judge_fields(
     why="Every node sends traffic for an external IP to the Service that names it, no matter who owns the address "
     "(CVE-2020-8554).",
     remedy="Switch the admission plugin DenyServiceExternalIPs on, or bind a policy that refuses spec.externalIPs.",
+    controls=controls.TRAFFIC_INTEGRITY,
     causes=[Cause("traffic-hijacking")],
+    on_copy="admission",
 )
 def judge_external_ips(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """A user of the tenant sets `externalIPs` in dry runs, on create and on update. The check
@@ -136,7 +136,7 @@ def judge_external_ips(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]
     judge_fields(judge, cluster, tenants, external_ips, (*ENGINES, EXTERNAL_IPS))
 
 
-@_check(
+@check(
     "TEN-HIJ-004",
     "No ExternalName Service of a tenant points into the cluster",
     severity="high",
@@ -145,7 +145,9 @@ def judge_external_ips(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]
     "service, the API server, its own loopback or the metadata service, bypassing the network policies of the tenant "
     "that wrote it.",
     remedy=f"Bind a policy that lets ExternalName point to named domains outside the cluster only. {AUDIT_FIRST}",
+    controls=controls.TRAFFIC_INTEGRITY,
     causes=[Cause("traffic-hijacking")],
+    on_copy="admission",
 )
 def judge_external_names(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """A user of the tenant submits dry runs of ExternalName Services for a neighbour's service, the
@@ -196,17 +198,19 @@ OPENINGS: dict[str, tuple[str, dict[str, Any]]] = {
 }
 
 
-@_check(
+@check(
     "TEN-HIJ-006",
     "No Service of a tenant opens a node port or a load balancer that its quota does not grant",
     severity="medium",
     impact="rehearse",
-    promises=["quota"],
     why="A node port is open on every node, before any network policy; a load balancer costs money and takes an "
     "address from the shared pool.",
     remedy="Set services.nodeports and services.loadbalancers in the tenant's ResourceQuota, no lower than the current "
     "usage. A Service of type LoadBalancer uses node ports too.",
+    controls=controls.TRAFFIC_INTEGRITY,
+    promises=["quota"],
     causes=[Cause("no-resource-quota")],
+    on_copy="admission",
 )
 def judge_openings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """A user of the tenant requests a node port and a load balancer in dry runs. The check passes

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import NotEvaluated, RequestError
@@ -48,18 +47,19 @@ MACHINERY = (
 USED = ("pv.kubernetes.io/provisioned-by", "pv.kubernetes.io/bound-by-controller")
 """Annotations of a volume that was provisioned for a claim or bound to one. They remain after the claim is deleted."""
 
-_check = partial(check, impact="rehearse", controls=controls.STORAGE_ACCESS, on_copy="admission")
 
-
-@_check(
+@check(
     "TEN-STO-001",
     "No user of a tenant can create or change volumes and storage classes",
     severity="critical",
+    impact="rehearse",
     why="A PersistentVolume of type hostPath exposes the disk of a node and bypasses Pod Security, which sees only the "
     "claim; a class names a driver and its secrets.",
     remedy="Remove write access to persistentvolumes and to the kinds of storage.k8s.io and snapshot.storage.k8s.io at "
     "cluster scope.",
+    controls=controls.STORAGE_ACCESS,
     causes=[Cause("excess-permissions")],
+    on_copy="admission",
 )
 def judge_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Every persona tries to create a hostPath PersistentVolume and a StorageClass, as dry runs.
@@ -109,15 +109,18 @@ def judge_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
     forbid_rights(judge, ((person, [""]) for _, person in users_and_accounts(tenants)), pairs)
 
 
-@_check(
+@check(
     "TEN-STO-002",
     "No claim of a tenant gets a volume of a former owner by naming it",
     severity="critical",
+    impact="rehearse",
     why="A released volume whose claimRef was cleared still holds the data of its last tenant, and goes to the first "
     "claim that names it.",
     remedy="Back up the data that is still needed. Then delete released volumes, or wipe them before they are offered "
     "again; bind a policy that refuses claims with a volumeName.",
+    controls=controls.STORAGE_ACCESS,
     causes=[Cause("foreign-volumes-usable")],
+    on_copy="admission",
 )
 def judge_named_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """A user of the tenant submits a claim with `volumeName`, as a dry run. The check passes when a
@@ -169,14 +172,17 @@ def _signs_of_use(volume: dict[str, Any]) -> str:
     return ", ".join(f"{key} {annotations[key]}" for key in USED if key in annotations)
 
 
-@_check(
+@check(
     "TEN-STO-003",
     "No claim of a tenant takes its data from a neighbour's namespace",
     severity="high",
+    impact="rehearse",
     why="With CrossNamespaceVolumeDataSource a claim may name a snapshot or a claim of another namespace; then only a "
     "ReferenceGrant there stands between the tenants.",
     remedy="Leave the feature gate off, or bind a policy that refuses dataSourceRef.namespace.",
+    controls=controls.STORAGE_ACCESS,
     causes=[Cause("foreign-volumes-usable")],
+    on_copy="admission",
 )
 def judge_sources(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """A user of the tenant submits a claim with a `dataSourceRef` into the neighbour's namespace,
