@@ -93,9 +93,8 @@ def mutants(fixtures: Path) -> dict[str, list[str]]:
     for path in sorted(root.rglob("*.yaml")):
         data = yaml_io.load(path.read_text())
         if isinstance(data, dict) and isinstance(data.get("checks"), list):
-            checks_by_mutant[path.relative_to(root).with_suffix("").as_posix()] = list(
-                map(str, data["checks"])
-            )
+            name = path.relative_to(root).with_name(data.get("name") or path.stem)
+            checks_by_mutant[name.as_posix()] = list(map(str, data["checks"]))
     return checks_by_mutant
 
 

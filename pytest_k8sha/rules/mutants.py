@@ -358,9 +358,20 @@ def read_only(mutants: Mapping[str, Mutant], checks: Mapping[str, CheckSpec]) ->
     return selected
 
 
+class _Mutants(dict[str, Mutant]):
+    """Mutants by ``SUITE/NAME``. A renamed mutant is listed once, and is also found by the name of its earlier file."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.by_file_name: dict[str, Mutant] = {}
+
+    def __missing__(self, name: str) -> Mutant:
+        return self.by_file_name[name]
+
+
 def _read(suites_by_file: Mapping[Path, str]) -> dict[str, Mutant]:
     problems: list[FileProblem] = []
-    mutants: dict[str, Mutant] = {}
+    mutants = _Mutants()
     for file, suite in suites_by_file.items():
         try:
             mutant = models.load(
@@ -373,6 +384,7 @@ def _read(suites_by_file: Mapping[Path, str]) -> dict[str, Mutant]:
         mutant.name = mutant.name or file.stem
         mutant.suite = mutant.suite or suite
         mutants[f"{mutant.suite}/{mutant.name}"] = mutant
+        mutants.by_file_name[f"{mutant.suite}/{file.stem}"] = mutant
 
     if problems:
         raise FileProblems(problems)

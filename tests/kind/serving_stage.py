@@ -118,7 +118,7 @@ class Stage:
             more |= {name: base64.b64encode(pem.encode()).decode() for name, pem in pems.items()}
         objects = serving_rig.objects(mutant, self.images, self.nodes[LOST], **more)
         for manifest in objects:
-            if (mutant.base, manifest["kind"]) == ("names", "StatefulSet"):
+            if (mutant.base, manifest["kind"]) == ("stateful-set", "StatefulSet"):
                 # else the node that is lost may have none of its pods.
                 manifest["spec"]["replicas"] = len(self.nodes)
         self.cluster.apply(objects)
@@ -196,7 +196,7 @@ def _kubelet(stage: Stage) -> None:
     """The mutant of what users feel is made here: its pods are on one node for as long as nobody moves them."""
     for mutant in _of("AVL-SRV-004"):
         stage.put(mutant)
-    inventory = stage.inventory("serving", "names", checks=["AVL-SRV-004", "AVL-STS-002"])
+    inventory = stage.inventory("serving", "stateful-set", checks=["AVL-SRV-004", "AVL-STS-002"])
     spaces = {mutant.name for mutant in _of("AVL-SRV-004")}
     used = {
         pod["spec"]["nodeName"] for pod in inventory.pods if pod["metadata"]["namespace"] in spaces
@@ -373,7 +373,7 @@ def _of(check: str) -> list[Mutant]:
 TRIALS: dict[str, Trial] = {
     "AVL-SRV-006": _pods("AVL-SRV-006", sessions.keep, "sessions", "sessions"),
     "AVL-VOL-002": _pods(
-        "AVL-VOL-002", data_persistence.check_data_after_restart, "delete", "names"
+        "AVL-VOL-002", data_persistence.check_data_after_restart, "delete", "stateful-set"
     ),
     "AVL-ING-001": _pods("AVL-ING-001", ingress_controllers.lose_replica, "ingress", "ingress"),
     "AVL-WBH-002": _webhooks,
@@ -411,7 +411,7 @@ GROUND = frozenset(
 )
 """Trials that take away what all others stand on: they wait until those have ended."""
 
-GOOD = ("serving", "names", "sessions", "scaling", "ingress", "admission")
+GOOD = ("serving", "stateful-set", "sessions", "scaling", "ingress", "admission")
 """The set-ups that are as they should be."""
 
 SETUPS = {

@@ -183,9 +183,10 @@ class Rig:
     def good(self, suite: str) -> Outcome:
         """Every check of the suite on the good set-up."""
         older = self._good_snapshot() if suite == "restore" else None
-        overlay = {"tenancy": setups.WEBHOOK, "availability": setups.HOOK + setups.entrance()}.get(
-            suite, []
-        )
+        overlay = {
+            "tenancy": setups.WEBHOOK,
+            "availability": setups.HOOK + setups.ingress_with_tls(),
+        }.get(suite, [])
         options = (
             [word for goal in GENEROUS for word in ("--k8sha-goal", goal)]
             if suite == "availability"

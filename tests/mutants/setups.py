@@ -255,9 +255,9 @@ def mutated(mutant: Mutant) -> list[Manifest]:
     return [manifests.fill(o, certificates()) for o in mutant.changed(objects)]
 
 
-def entrance() -> list[Manifest]:
+def ingress_with_tls() -> list[Manifest]:
     """Where users of the good workloads come in. The namespace is theirs, with its labels."""
-    found = manifests.load([FIXTURES / "workloads" / "entrance.yaml"], certificates())
+    found = manifests.load([FIXTURES / "workloads" / "ingress-with-tls.yaml"], certificates())
     return [o for o in found if o["kind"] != "Namespace"]
 
 

@@ -357,7 +357,7 @@ def test_every_finding_has_a_namespace_unless_its_subject_is_all_users(proof: Pr
 
 @pytest.mark.parametrize(
     "name",
-    ["deployer-is-admin", "anonymous-is-admin", "shared-binding", "default-account-next-door"],
+    ["deployer-is-admin", "anonymous-is-admin", "shared-binding", "default-account-neighbour"],
 )
 def test_all_findings_of_a_binding_carry_the_same_fix(name: str, proof: Proof) -> None:
     first, *others = proof.of(name)[0]

@@ -44,9 +44,9 @@ HANDS = 4
 
 CHOSEN = (
     "group-lists-secrets", "view-everywhere", "escalate", "bind-anything", "token-request", "namespace-labels",
-    "endpoint-slices", "external-names", "ingress-wildcards", "volumes-made", "volume-lies-open", "quota-no-objects",
+    "endpoint-slices", "external-names", "ingress-wildcards", "volumes-made", "volume-has-old-data", "quota-no-objects",
     "quota-full", "limits-no-max", "pss-warn-only", "policies-unbound", "policy-fails-open", "policy-exempts-by-label",
-    "class-names-tenant", "namespaces-guessed", "binding-outlives", "flow-exempt",
+    "class-names-tenant", "namespaces-guessed", "binding-left-behind", "flow-exempt",
 )  # fmt: skip
 """Mutants of every kind of check."""
 

@@ -17,8 +17,8 @@ from tests.mutants.setups import GOOD_PLAN
 
 SAMPLES = {
     "tenancy": ["view-everywhere", "quota-no-limits"],
-    "availability": ["budget-of-all", "all-on-one-node"],
-    "failover": ["node-dark", "system-workload-down"],
+    "availability": ["budget-requires-all", "all-on-one-node"],
+    "failover": ["node-never-reported", "system-workload-down"],
     "restore": ["manifests-object-changed", "manifests-definition-missing"],
 }
 """None of them needs a program that `ci/demo` has not installed."""

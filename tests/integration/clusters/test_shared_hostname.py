@@ -103,8 +103,8 @@ def test_it_passes_as_a_context(home: Home, cluster: Cluster) -> None:
 @pytest.mark.parametrize(
     ("mutant", "codes"),
     [
-        ("api-ghost-endpoint", {"lease-count-mismatch", "endpoint-without-lease"}),
-        ("api-ghost-lease", {"lease-expired"}),
+        ("api-stale-endpoint", {"lease-count-mismatch", "endpoint-without-lease"}),
+        ("api-stale-lease", {"lease-expired"}),
     ],
 )
 def test_the_mutants_of_the_leases_fail(cluster: Cluster, mutant: str, codes: set[str]) -> None:

@@ -80,7 +80,7 @@ class ForgetsBindings(Controller):
 BROKEN = {
     "ignores-isolation": IgnoresIsolation,
     "ready-without-quota": ReadyWithoutQuota,
-    "usage-lies": UsageLies,
+    "usage-always-zero": UsageLies,
     "ignores-deletion": IgnoresDeletion,
     "mixes-tenants": MixesTenants,
     "binds-first": BindsFirst,

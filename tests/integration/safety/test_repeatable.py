@@ -38,9 +38,9 @@ TENANTS = ("acme", "globex", "initech")
 MUTANTS = (
     *(
         "view-everywhere",
-        "account-reads-next-door",
+        "account-reads-neighbour",
         "all-accounts-read-logs",
-        "default-account-next-door",
+        "default-account-neighbour",
     ),
     *(
         "default-account-views",
@@ -58,7 +58,7 @@ MUTANTS = (
         "open-database",
     ),
     *(
-        "events-next-door",
+        "events-of-neighbour",
         "class-names-tenant",
         "quota-deleted",
         "quota-no-objects",

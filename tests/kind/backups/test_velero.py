@@ -31,7 +31,9 @@ from tests.kind.shared_velero import gateway
 from tests.matrix import Matrix
 
 MUTANTS = mutants.load([VELERO_SYSTEM.fixtures / "mutants" / "velero-pods"])
-GOOD = Mutant(title="as it should be", checks=["RST-ALL-000"], name="velero-good", base="cellar")
+GOOD = Mutant(
+    title="as it should be", checks=["RST-ALL-000"], name="velero-good", base="volume-with-hooks"
+)
 AGENT = frozenset({"ServiceAccount", "ClusterRoleBinding", "Secret", "DaemonSet"})
 """What of an installation works on the nodes; the server itself is at work beside the cluster."""
 FILL = """

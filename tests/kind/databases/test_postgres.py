@@ -54,7 +54,7 @@ ENDPOINTS = ["Service orders:5432", "Service orders-haproxy:5000", "Service orde
 
 NEEDS_FAILOVER = {"AVL-DBS-003", "AVL-DBS-008", "AVL-DBS-009", "AVL-DBS-010", "AVL-DBS-011"}
 
-LOSING = [MUTANTS["stateful/hasty-commits"], MUTANTS["trials/pg-retries-outlast-lock"]]
+LOSING = [MUTANTS["stateful/asynchronous-commits"], MUTANTS["trials/pg-retries-outlast-lock"]]
 """Their trials run together with those of the good set-ups."""
 
 OTHERS = [mutant for mutant in MUTANTS.values() if mutant not in LOSING]

@@ -126,7 +126,10 @@ HEALTH = Setup("health", [combined("unhealthy", mutants_of("health"))], [WORKLOA
 SETUPS = [
     _workloads("workloads", "availability", "good"),
     _workloads(
-        "entrance", "availability", "entrance", support=manifests.load([WORKLOADS / "good.yaml"])
+        "ingress-with-tls",
+        "availability",
+        "ingress-with-tls",
+        support=manifests.load([WORKLOADS / "good.yaml"]),
     ),
     _workloads("references", "references", "references"),
     _restarts(),

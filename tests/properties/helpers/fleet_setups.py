@@ -200,7 +200,11 @@ def _broken_objects():
 
 def _broken_contexts():
     parts = named_mutants(
-        "failover", "context-dead", "context-poor", "context-token-of-an-hour", "context-twin"
+        "failover",
+        "context-dead",
+        "context-lacks-permissions",
+        "context-token-of-an-hour",
+        "context-duplicate",
     )
     mutant = combined("contexts", parts)
     for part in parts:

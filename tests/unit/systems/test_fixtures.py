@@ -39,3 +39,9 @@ def test_mutant_names_are_unique() -> None:
     names = [*mutants.load(path for path in folder.rglob("*.yaml") if not path.is_symlink())]
     names += [name for system in systems() if system.built_in for name in mutants.of_system(system)]
     assert sorted(names) == sorted(mutants.built_in())
+
+
+def test_a_renamed_mutant_is_found_by_its_earlier_name() -> None:
+    loaded = mutants.load([bundled("fixtures", "mutants", "restore")])
+
+    assert loaded["restore/store-stump"] == loaded["restore/store-small-backup"]

@@ -40,7 +40,7 @@ OTHER_RULE = {
 NEEDS_A_CLUSTER = {
     "an object that the manifests lack may exist in the cluster": [
         "restarts/*-deleted",
-        "availability/ingress-to-nowhere",
+        "availability/ingress-service-missing",
         "workflows/argo-workflows-missing-account",
         "entries/consul-without-gateway",
         "karmada/karmada-no-taint-policy",
