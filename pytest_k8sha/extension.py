@@ -47,15 +47,15 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.errors import WaitTimeout as WaitTimeout
     from pytest_k8sha.core.finding import Finding as Finding
     from pytest_k8sha.core.fix import Fix as Fix
+    from pytest_k8sha.core.kubernetes.conditions import condition as condition
+    from pytest_k8sha.core.kubernetes.conditions import is_ready as is_ready
     from pytest_k8sha.core.kubernetes.objects import Object as Object
     from pytest_k8sha.core.kubernetes.objects import annotations_of as annotations_of
-    from pytest_k8sha.core.kubernetes.objects import condition as condition
     from pytest_k8sha.core.kubernetes.objects import is_being_deleted as is_being_deleted
-    from pytest_k8sha.core.kubernetes.objects import is_ready as is_ready
     from pytest_k8sha.core.kubernetes.objects import labels_of as labels_of
     from pytest_k8sha.core.kubernetes.objects import name_of as name_of
-    from pytest_k8sha.core.kubernetes.objects import owner_of as owner_of
     from pytest_k8sha.core.kubernetes.objects import value_at as value_at
+    from pytest_k8sha.core.kubernetes.owners import owner_of as owner_of
     from pytest_k8sha.core.kubernetes.selectors import selects as selects
     from pytest_k8sha.core.model import Impact as Impact
     from pytest_k8sha.core.model import ObjectRef as ObjectRef
@@ -177,12 +177,12 @@ _EXPORTS = {
     "PackageFormat": "clusters.kube.changes:PackageFormat",
     "Kind": "clusters.kube.discovery:Kind",
     "annotations_of": "core.kubernetes.objects:annotations_of",
-    "condition": "core.kubernetes.objects:condition",
+    "condition": "core.kubernetes.conditions:condition",
     "is_being_deleted": "core.kubernetes.objects:is_being_deleted",
-    "is_ready": "core.kubernetes.objects:is_ready",
+    "is_ready": "core.kubernetes.conditions:is_ready",
     "labels_of": "core.kubernetes.objects:labels_of",
     "name_of": "core.kubernetes.objects:name_of",
-    "owner_of": "core.kubernetes.objects:owner_of",
+    "owner_of": "core.kubernetes.owners:owner_of",
     "value_at": "core.kubernetes.objects:value_at",
     "Object": "core.kubernetes.objects:Object",
     "selects": "core.kubernetes.selectors:selects",

@@ -136,8 +136,8 @@ NAMES = {
     "clusters.capabilities": {"PATIENCE": "RETRY_TIMEOUT"},
     "clusters.verbs.port_forward": {"PATIENCE": "CONNECT_TIMEOUT"},
     "clusters.verbs.pods": {
-        "condition": "core.kubernetes.objects:condition",
-        "is_ready": "core.kubernetes.objects:is_serving",
+        "condition": "core.kubernetes.conditions:condition",
+        "is_ready": "core.kubernetes.pod_status:is_serving",
     },
     "clusters.verbs.sources": {"INSTALLED": "systems.helm.charts:INSTALLED"},
     "disaster_recovery.continuity.documents": {
@@ -218,6 +218,19 @@ NAMES = {
         "VELERO": "systems.velero:VELERO",
         "VELERO_CLAIM": "systems.velero:VELERO_CLAIM",
         "later": "changed_after_backup",
+    },
+    "core.kubernetes.objects": {
+        "restart_count": "core.kubernetes.pod_status:restart_count",
+        "waiting_reason": "core.kubernetes.pod_status:waiting_reason",
+        "has_started": "core.kubernetes.pod_status:has_started",
+        "container_states": "core.kubernetes.pod_status:container_states",
+        "container_statuses": "core.kubernetes.pod_status:container_statuses",
+        "is_terminated": "core.kubernetes.pod_status:is_terminated",
+        "is_serving": "core.kubernetes.pod_status:is_serving",
+        "is_ready": "core.kubernetes.conditions:is_ready",
+        "condition": "core.kubernetes.conditions:condition",
+        "owner_of": "core.kubernetes.owners:owner_of",
+        "controller": "core.kubernetes.owners:controller",
     },
     "core.kubernetes.quantity": {"spell": "format_quantity"},
     "rules.lint.sources.files": {
@@ -907,7 +920,7 @@ NAMES = {
     },
     "rules.tenancy.escape_pods": {
         "PATIENCE": "REQUEST_TIMEOUT",
-        "started": "core.kubernetes.objects:has_started",
+        "started": "core.kubernetes.pod_status:has_started",
     },
     "suites.tenancy.fixes.pod_specs": {
         "LISTED": "rules.tenancy.messages:LISTED",
@@ -985,7 +998,7 @@ NAMES = {
     "rules.tenancy.network.probing.probe_pods": {
         "Ground": "ProbePods",
         "LEAST": "MIN_PROBES",
-        "is_ready": "core.kubernetes.objects:is_ready",
+        "is_ready": "core.kubernetes.conditions:is_ready",
         "start_failure": "clusters.helper_pods:start_failure",
         "trouble": "clusters.helper_pods:start_failure",
         "why": "clusters.helper_pods:status_summary",
@@ -1107,13 +1120,13 @@ NAMES = {
     "rules.workloads.objects": {
         "Object": "core.kubernetes.objects:Object",
         "value_at": "core.kubernetes.objects:value_at",
-        "owner_of": "core.kubernetes.objects:owner_of",
+        "owner_of": "core.kubernetes.owners:owner_of",
         "labels_of": "core.kubernetes.objects:labels_of",
-        "is_terminated": "core.kubernetes.objects:is_terminated",
-        "is_serving": "core.kubernetes.objects:is_serving",
-        "is_ready": "core.kubernetes.objects:is_ready",
+        "is_terminated": "core.kubernetes.pod_status:is_terminated",
+        "is_serving": "core.kubernetes.pod_status:is_serving",
+        "is_ready": "core.kubernetes.conditions:is_ready",
         "group_of": "core.kubernetes.objects:group_of",
-        "controller": "core.kubernetes.objects:controller",
+        "controller": "core.kubernetes.owners:controller",
         "annotations_of": "core.kubernetes.objects:annotations_of",
     },
     "rules.workloads.operators": {

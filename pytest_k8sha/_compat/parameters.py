@@ -25,7 +25,7 @@ PARAMETERS = {
     "clusters.run": "RunFolder.join(who=worker)",
     "clusters.kube.streaming.exec_session": "CommandEnded(said=stderr)",
     "clusters.kube.normalize": "differences(wanted=expected,seen=actual) changed_after_backup(there=in_backup)",
-    "core.kubernetes.objects": "has_started(one=pod)",
+    "core.kubernetes.pod_status": "has_started(one=pod)",
     "rules.lint.engine.structure": "nearest(known=candidates)",
     "plugin.fixture_support.chaos_fixture": "Chaos(wanted=requested)",
     "plugin.output.progress": "Progress.during(what=activity)",

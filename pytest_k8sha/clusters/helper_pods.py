@@ -12,14 +12,9 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.verbs.failures import in_crash_loop
 from pytest_k8sha.core.errors import K8shaError, WaitTimeout
-from pytest_k8sha.core.kubernetes.objects import (
-    container_statuses,
-    is_being_deleted,
-    is_ready,
-    name_of,
-    value_at,
-    waiting_reason,
-)
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of, value_at
+from pytest_k8sha.core.kubernetes.pod_status import container_statuses, waiting_reason
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:

@@ -12,7 +12,7 @@ from pytest_k8sha.clusters.cleanup.undo_names import BOOK
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, K8shaError
 from pytest_k8sha.core.kubernetes import selectors
-from pytest_k8sha.core.kubernetes.objects import is_serving
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.drills import database_ledger

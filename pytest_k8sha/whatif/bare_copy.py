@@ -25,7 +25,9 @@ from pytest_k8sha.clusters.providers.twin.policies import BINDINGS, POLICIES
 from pytest_k8sha.clusters.providers.twin.provider import TwinProvider
 from pytest_k8sha.clusters.providers.twin.resources import DEFINITIONS
 from pytest_k8sha.clusters.providers.twin.store import Store
-from pytest_k8sha.core.kubernetes.objects import group_of, is_terminated, name_of, owner_of
+from pytest_k8sha.core.kubernetes.objects import group_of, name_of
+from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.whatif import stripped_objects, unread_resources
 from pytest_k8sha.whatif.placement import Placement
 from pytest_k8sha.whatif.pod_watch import TIMEOUT

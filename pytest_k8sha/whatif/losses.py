@@ -6,7 +6,7 @@ from collections import Counter
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes import taints
-from pytest_k8sha.core.kubernetes.objects import is_ready
+from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.whatif.outcomes import FENCING, Cause, Scenario, ScenarioOutcome, WorkloadEffect
 
 if TYPE_CHECKING:

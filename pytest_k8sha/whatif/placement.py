@@ -7,7 +7,9 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.errors import ApiError, Inconclusive
-from pytest_k8sha.core.kubernetes.objects import is_ready, is_terminated, name_of
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.whatif import stripped_objects
 from pytest_k8sha.whatif.pod_watch import TIMEOUT, PodWatch

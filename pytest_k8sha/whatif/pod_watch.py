@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.clusters.kube.watch import watch
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
-from pytest_k8sha.core.kubernetes.objects import condition, name_of, value_at
+from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Resource

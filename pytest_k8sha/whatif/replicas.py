@@ -10,16 +10,16 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes import taints
+from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.objects import (
     group_of,
     is_being_deleted,
-    is_ready,
-    is_terminated,
     labels_of,
     name_of,
-    owner_of,
     value_at,
 )
+from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads import operators, owners, unmanaged_pods
 from pytest_k8sha.rules.workloads.cluster_nodes import node_bound_pods, node_roles

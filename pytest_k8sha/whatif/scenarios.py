@@ -7,7 +7,8 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, Literal
 
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.core.kubernetes.objects import is_ready, labels_of, name_of
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.model import LABEL_KEY
 from pytest_k8sha.rules.workloads.model import ZONE
 from pytest_k8sha.rules.workloads.node_pools.generations import POOL_LABELS

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, owner_of, value_at
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.owners import owner_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.core.kubernetes.objects import is_serving
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 MANIFESTS = Path(__file__).parents[2] / "examples" / "shop" / "k8s"
 
 TESTS = """
-from pytest_k8sha.core.kubernetes.objects import is_ready
+from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.errors import UsageError
 
 @pytest.fixture(autouse=True)

@@ -41,13 +41,9 @@ from pytest_k8sha.clusters.kube.listing.data_keys import without_masking
 from pytest_k8sha.core.errors import ApiError, KindNotServed, RequestError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.label_index import SelectorIndex
-from pytest_k8sha.core.kubernetes.objects import (
-    annotations_of,
-    is_terminated,
-    labels_of,
-    owner_of,
-    value_at,
-)
+from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, value_at
+from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import plural_of
 

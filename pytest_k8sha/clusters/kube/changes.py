@@ -8,7 +8,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
 from pytest_k8sha.core.fix import Change
-from pytest_k8sha.core.kubernetes.objects import controller, value_at
+from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.registry import ExtensionPoint, Lazy
 
 if TYPE_CHECKING:

@@ -12,7 +12,8 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from pytest_k8sha.core.add_ons import IgnoredMetadata
-from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, is_terminated, labels_of
+from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, labels_of
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.registry import ExtensionPoint
 

@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.usage.model import ControlPlaneUsage
 from pytest_k8sha.core.errors import ApiError, KindNotServed, RequestError
-from pytest_k8sha.core.kubernetes.objects import name_of, owner_of, value_at
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.owners import owner_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot

@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.verbs import custom_readiness, jsonpath, partial_objects
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.core.kubernetes.objects import condition, group_of, is_ready
+from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
+from pytest_k8sha.core.kubernetes.objects import group_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object

@@ -8,14 +8,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core.kubernetes.objects import (
-    annotations_of,
-    condition,
-    container_statuses,
-    is_being_deleted,
-    is_serving,
-    is_terminated,
-)
+from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.objects import annotations_of, is_being_deleted
+from pytest_k8sha.core.kubernetes.pod_status import container_statuses, is_serving, is_terminated
 from pytest_k8sha.core.kubernetes.quantity import scaled
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 

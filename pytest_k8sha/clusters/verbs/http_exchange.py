@@ -18,7 +18,8 @@ from pytest_k8sha.clusters.verbs.http_messages import PodRequest, RequestFailed,
 from pytest_k8sha.clusters.verbs.ports import endpoint
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, Inconclusive, K8shaError, TransportError
-from pytest_k8sha.core.kubernetes.objects import is_serving, name_of, value_at
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.wait import at_once
 
 if TYPE_CHECKING:

@@ -7,13 +7,12 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.kubernetes.objects import (
     annotations_of,
-    controller,
     is_being_deleted,
-    is_serving,
-    is_terminated,
     labels_of,
     name_of,
 )
+from pytest_k8sha.core.kubernetes.owners import controller
+from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
 from pytest_k8sha.core.kubernetes.selectors import covers, selects
 from pytest_k8sha.core.model import ObjectRef
 

@@ -11,7 +11,7 @@ from pytest_k8sha.clusters.verbs.container_logs import last_lines
 from pytest_k8sha.clusters.verbs.pods import current_pods, pods_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, KindNotServed, WaitFailed
-from pytest_k8sha.core.kubernetes.objects import condition
+from pytest_k8sha.core.kubernetes.conditions import condition
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.wait import eventually
 

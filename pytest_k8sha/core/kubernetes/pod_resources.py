@@ -11,7 +11,7 @@ from functools import lru_cache
 from typing import Any
 
 from pytest_k8sha.core.kubernetes import quantity
-from pytest_k8sha.core.kubernetes.objects import long_running_statuses
+from pytest_k8sha.core.kubernetes.pod_status import long_running_statuses
 
 Amounts = dict[str, Fraction]
 

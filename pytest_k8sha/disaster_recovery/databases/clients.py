@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
-from pytest_k8sha.core.kubernetes.objects import is_serving, name_of
+from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.disaster_recovery.databases.engine import Server
 from pytest_k8sha.faults.probes.data_loss.read_anomalies import Read, as_bits
 from pytest_k8sha.faults.probes.data_loss.stores import TIMEOUT, SqlRefused

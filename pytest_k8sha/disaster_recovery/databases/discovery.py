@@ -18,7 +18,9 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.core.errors import K8shaError, RequestError
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.objects import controller, is_terminated, labels_of, name_of
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
+from pytest_k8sha.core.kubernetes.owners import controller
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.model import LABEL_RUN
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.disaster_recovery.databases.engine import (

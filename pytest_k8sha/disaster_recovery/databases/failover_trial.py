@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, WaitTimeout
-from pytest_k8sha.core.kubernetes.objects import is_serving
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import eventually, parallel_map, wait_at_most
 from pytest_k8sha.disaster_recovery.databases import faults

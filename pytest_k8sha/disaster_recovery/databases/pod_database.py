@@ -13,13 +13,9 @@ from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.clusters.cleanup.undo_names import TABLES
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import EnvironmentFailure, Inconclusive, K8shaError
-from pytest_k8sha.core.kubernetes.objects import (
-    controller,
-    is_serving,
-    is_terminated,
-    labels_of,
-    name_of,
-)
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
+from pytest_k8sha.core.kubernetes.owners import controller
+from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import parallel_map, wait_at_most
 from pytest_k8sha.disaster_recovery.databases.database import Connection, primary_of

@@ -8,7 +8,9 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.verbs.pods import pods_of
 from pytest_k8sha.clusters.verbs.verbs import START
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.core.kubernetes.objects import group_of, is_serving, labels_of, name_of, owner_of
+from pytest_k8sha.core.kubernetes.objects import group_of, labels_of, name_of
+from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.databases.operators import engines

@@ -11,13 +11,8 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.objects import (
-    annotations_of,
-    controller,
-    labels_of,
-    name_of,
-    value_at,
-)
+from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.wait import wait_at_most
 
 if TYPE_CHECKING:

@@ -25,14 +25,10 @@ from pytest_k8sha.clusters.providers.base import Listener
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, K8shaError, RequestError
 from pytest_k8sha.core.kubernetes import pod_resources
-from pytest_k8sha.core.kubernetes.objects import (
-    condition,
-    controller,
-    is_ready,
-    is_terminated,
-    name_of,
-    value_at,
-)
+from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.owners import controller
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.disaster_recovery.multicluster import VERBS

@@ -15,17 +15,10 @@ from dataclasses import dataclass, field
 from pytest_k8sha.clusters.verbs import failures
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.kubernetes import selectors
-from pytest_k8sha.core.kubernetes.objects import (
-    Object,
-    condition,
-    controller,
-    is_being_deleted,
-    is_serving,
-    is_terminated,
-    labels_of,
-    name_of,
-    waiting_reason,
-)
+from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, labels_of, name_of
+from pytest_k8sha.core.kubernetes.owners import controller
+from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated, waiting_reason
 from pytest_k8sha.core.kubernetes.taints import seconds_until_eviction
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.core.text import listed

@@ -11,7 +11,9 @@ from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.clusters.kube.streaming.exec_session import CommandEnded, ExecSession
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, RequestError
-from pytest_k8sha.core.kubernetes.objects import container_statuses, is_ready, name_of, value_at
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.pod_status import container_statuses
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.settings import Settings
 

@@ -8,7 +8,8 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, name_of, owner_of
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, name_of
+from pytest_k8sha.core.kubernetes.owners import owner_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

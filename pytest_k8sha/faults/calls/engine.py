@@ -8,7 +8,7 @@ from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.core.kubernetes.objects import is_serving
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.faults.calls.application import Application, is_same_name
 from pytest_k8sha.faults.calls.proxy import Proxy

@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.verbs.verbs import START
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.kubernetes.objects import is_ready, name_of
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.faults.calls.invariants import Invariants
 from pytest_k8sha.faults.calls.runs import Faults, NotReady, Run
 from pytest_k8sha.faults.chaos.faults import pod_fault

@@ -19,15 +19,9 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.objects import (
-    Object,
-    controller,
-    is_being_deleted,
-    is_serving,
-    is_terminated,
-    labels_of,
-    value_at,
-)
+from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, labels_of, value_at
+from pytest_k8sha.core.kubernetes.owners import controller
+from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
 from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.faults.chaos.engine import Candidates, Plan, Target

@@ -15,7 +15,8 @@ from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.clusters.cleanup.undo_names import STOPPED_CONTAINER
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
-from pytest_k8sha.core.kubernetes.objects import container_statuses, name_of
+from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.pod_status import container_statuses
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.outage import Fault
 

@@ -23,7 +23,8 @@ from pytest_k8sha.clusters.kube.streaming.forward import Forward
 from pytest_k8sha.clusters.verbs.port_forward import HOST, PortForward
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, ImpactRefused, Inconclusive, TransportError
-from pytest_k8sha.core.kubernetes.objects import is_serving, name_of, value_at
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.faults.probes.node_ports import entrance
 from pytest_k8sha.faults.probes.sample import Outcome, Sample
 from pytest_k8sha.faults.probes.target import Target

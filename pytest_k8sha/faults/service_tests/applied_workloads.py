@@ -10,7 +10,8 @@ from pytest_k8sha.clusters.verbs import conditions, wait
 from pytest_k8sha.clusters.verbs.references import ObjectName
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError, WaitFailed, WaitTimeout
-from pytest_k8sha.core.kubernetes.objects import condition, group_of, value_at
+from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.objects import group_of, value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

@@ -16,7 +16,7 @@ from pytest_k8sha.core.errors import (
     K8shaError,
     WaitFailed,
 )
-from pytest_k8sha.core.kubernetes.objects import is_serving, is_terminated
+from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
 from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually, parallel_map

@@ -10,7 +10,8 @@ from pytest_k8sha.clusters.providers.base import SupportsFreezeNodes
 from pytest_k8sha.clusters.verbs.verbs import START
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, TransportError, UsageError
-from pytest_k8sha.core.kubernetes.objects import is_ready, name_of
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.wait import await_no_problem, eventually, parallel_map
 from pytest_k8sha.faults.chaos.lock import ClusterLock
 from pytest_k8sha.faults.probes.cluster_health.control_plane import age, server_time

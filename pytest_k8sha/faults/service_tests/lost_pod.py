@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.core.errors import ProgramFailed
-from pytest_k8sha.core.kubernetes.objects import container_statuses, is_serving
+from pytest_k8sha.core.kubernetes.pod_status import container_statuses, is_serving
 from pytest_k8sha.faults.chaos.engine import Observation, Plan
 from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
 

@@ -12,7 +12,7 @@ from pytest_k8sha.clusters.verbs.pods import pods_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.assertions.blocks import ObjectiveMissed
 from pytest_k8sha.core.errors import Inconclusive, UsageError, WaitTimeout
-from pytest_k8sha.core.kubernetes.objects import container_statuses
+from pytest_k8sha.core.kubernetes.pod_status import container_statuses
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.availability import SETTLE, Probe
 from pytest_k8sha.faults.probes.fault_events import observing

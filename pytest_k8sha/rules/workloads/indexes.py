@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.label_index import LabelIndex, SelectorIndex
-from pytest_k8sha.core.kubernetes.objects import Object, controller, labels_of, owner_of
+from pytest_k8sha.core.kubernetes.objects import Object, labels_of
+from pytest_k8sha.core.kubernetes.owners import controller, owner_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.workload import Workload

@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Any, NoReturn, cast
 
 from pytest_k8sha.core.errors import ApiError, UsageError, WaitTimeout
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.kubernetes.objects import Object, is_ready, labels_of, value_at
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import Object, labels_of, value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import plural_of
 from pytest_k8sha.core.wait import eventually

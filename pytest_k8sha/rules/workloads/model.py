@@ -10,15 +10,10 @@ from typing import Any, TypeVar
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes import limit_ranges
-from pytest_k8sha.core.kubernetes.objects import (
-    Object,
-    controller,
-    is_ready,
-    is_serving,
-    is_terminated,
-    labels_of,
-    value_at,
-)
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import Object, labels_of, value_at
+from pytest_k8sha.core.kubernetes.owners import controller
+from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
 from pytest_k8sha.rules.workloads.indexes import Contents, Indexes
 from pytest_k8sha.rules.workloads.objects import age, budget_selects, newest, subject
 from pytest_k8sha.rules.workloads.results import require

@@ -14,11 +14,11 @@ from pytest_k8sha.core.kubernetes.objects import (
     Object,
     annotations_of,
     group_of,
-    is_terminated,
     labels_of,
-    owner_of,
     value_at,
 )
+from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.rules.workloads import custom_kinds, operators
 from pytest_k8sha.rules.workloads.objects import newest
 from pytest_k8sha.rules.workloads.unmanaged_pods import NO_SERVICE, runs_to_completion

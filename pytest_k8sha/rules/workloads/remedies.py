@@ -9,7 +9,7 @@ from functools import wraps
 from typing import TYPE_CHECKING, Concatenate, ParamSpec
 
 from pytest_k8sha.core.finding import Finding, Location
-from pytest_k8sha.core.kubernetes.objects import owner_of
+from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.rules.workloads import operators
 from pytest_k8sha.rules.workloads.scaling import scale_to_zero
 

@@ -7,13 +7,14 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes import selectors
-from pytest_k8sha.core.kubernetes.objects import Object, is_ready
+from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import selected_replicas
 from pytest_k8sha.rules.workloads.model import Inventory, Workload, age
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 YOUNG = 120.0
 """Seconds after its creation during which a workload may still be starting."""

@@ -6,7 +6,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.kubernetes.objects import is_ready, long_running_statuses
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.pod_status import long_running_statuses
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.model import Inventory, Workload, require
 from pytest_k8sha.rules.workloads.results import code_of

@@ -6,7 +6,8 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.kubernetes.objects import controller, is_terminated, owner_of
+from pytest_k8sha.core.kubernetes.owners import controller, owner_of
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads.scaling import scale_to_zero
 

@@ -7,13 +7,8 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
-from pytest_k8sha.core.kubernetes.objects import (
-    Object,
-    annotations_of,
-    group_of,
-    labels_of,
-    owner_of,
-)
+from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, group_of, labels_of
+from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads.admission.injectors import proxy_names
 

@@ -10,13 +10,10 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.verbs import container_logs, failures
 from pytest_k8sha.clusters.verbs.failures import Failure
 from pytest_k8sha.core.finding import Subject
-from pytest_k8sha.core.kubernetes.objects import (
-    condition,
-    controller,
-    is_ready,
-    is_terminated,
-    value_at,
-)
+from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
+from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.owners import controller
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import unmanaged_pods

@@ -6,7 +6,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cache
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.objects import condition, group_of, is_being_deleted
+from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.objects import group_of, is_being_deleted
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.lint.containers.pods import Scope
 from pytest_k8sha.rules.workloads.objects import age

@@ -18,7 +18,7 @@ from pytest_k8sha.clusters import pod_ids
 from pytest_k8sha.clusters.identity import distinct
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, TransportError
-from pytest_k8sha.core.kubernetes.objects import is_serving
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.model import ObjectRef, Verdict, nonce
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.objects import is_ready
+from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.extension import (
     Cause,
     Finding,

@@ -11,7 +11,7 @@ from contextlib import suppress
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core.kubernetes.objects import container_states
+from pytest_k8sha.core.kubernetes.pod_status import container_states
 from pytest_k8sha.extension import ApiError, NotEvaluated
 from pytest_k8sha.faults.probes.cluster_health.control_plane import age, server_time
 from pytest_k8sha.systems.chaos_mesh import install

@@ -13,7 +13,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.objects import controller, is_serving
+from pytest_k8sha.core.kubernetes.owners import controller
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.wait import await_no_problem, wait_at_most
 from pytest_k8sha.extension import ApiError, NotEvaluated, RequestError, WaitTimeout
 from pytest_k8sha.faults.chaos.engines.pods import evict

@@ -6,7 +6,7 @@ import json
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.streaming.execute import Executed, execute
-from pytest_k8sha.core.kubernetes.objects import is_serving
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.network.addresses import join_host_port
 from pytest_k8sha.extension import FlowRelay, Inconclusive, name_of
 

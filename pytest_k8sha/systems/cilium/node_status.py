@@ -4,7 +4,8 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 
-from pytest_k8sha.core.kubernetes.objects import is_ready, is_serving
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.extension import Object, Problem, Scope, labels_of, name_of, redact_text, value_at
 from pytest_k8sha.systems.cilium import policy_rules, settings

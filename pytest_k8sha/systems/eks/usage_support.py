@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.usage.model import BY_NODE, Peaks
 from pytest_k8sha.clusters.usage.support import AddressFailure, NodeAddresses, Query, UsageSupport
-from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, owner_of
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
+from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.systems.eks.pod_addresses import max_pods
 
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import protobuf
-from pytest_k8sha.core.kubernetes.objects import is_serving as is_ready
+from pytest_k8sha.core.kubernetes.pod_status import is_serving as is_ready
 from pytest_k8sha.extension import condition, labels_of, selects
 from pytest_k8sha.systems.etcd import workloads
 

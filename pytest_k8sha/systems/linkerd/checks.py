@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.objects import is_terminated
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.extension import (
     Cause,
     Problem,

@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.kubernetes import taints
-from pytest_k8sha.core.kubernetes.objects import is_ready, is_serving
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.extension import Fix, labels_of, value_at
 from pytest_k8sha.rules.workloads.resource_checks import describe_patch
 from pytest_k8sha.rules.workloads.scheduler import node_affinity

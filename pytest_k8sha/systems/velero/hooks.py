@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import commands
-from pytest_k8sha.core.kubernetes.objects import is_terminated
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.extension import (
     Cause,
     NotEvaluated,

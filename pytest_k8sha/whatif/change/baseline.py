@@ -7,7 +7,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.objects import owner_of, value_at
+from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.workloads.disruptions import budgets
 from pytest_k8sha.rules.workloads.objects import subject

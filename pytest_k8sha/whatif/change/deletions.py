@@ -7,7 +7,9 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.kubernetes.objects import is_terminated, owner_of, value_at
+from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.whatif.change.effects import harmful, of_object
 from pytest_k8sha.whatif.change.manifests import Key
 

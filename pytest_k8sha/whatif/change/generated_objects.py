@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core.kubernetes.objects import owner_of
+from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:

@@ -8,16 +8,10 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.core.kubernetes.objects import (
-    condition,
-    is_being_deleted,
-    is_ready,
-    is_serving,
-    is_terminated,
-    name_of,
-    owner_of,
-    value_at,
-)
+from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of, value_at
+from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
 from pytest_k8sha.core.wait import report_wait
 from pytest_k8sha.rules.workloads.workload import KINDS
 from pytest_k8sha.whatif.change import binding

@@ -8,7 +8,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding, Subject
-from pytest_k8sha.core.kubernetes.objects import owner_of
+from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads.disruptions.updates import rollout
 from pytest_k8sha.whatif import unread_resources

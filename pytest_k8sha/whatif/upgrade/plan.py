@@ -8,13 +8,10 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.kubernetes.objects import (
-    condition,
-    controller,
-    group_of,
-    is_terminated,
-    value_at,
-)
+from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.objects import group_of, value_at
+from pytest_k8sha.core.kubernetes.owners import controller
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.whatif.upgrade.versions import minor_of
 

@@ -10,13 +10,8 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha.core.kubernetes.objects import (
-    Object,
-    condition,
-    is_being_deleted,
-    name_of,
-    value_at,
-)
+from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, name_of, value_at
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually

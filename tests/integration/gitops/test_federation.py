@@ -11,7 +11,8 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha.core.kubernetes.objects import Object, condition, name_of, value_at
+from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.objects import Object, name_of, value_at
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.multicluster.engines import known, take

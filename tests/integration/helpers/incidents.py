@@ -19,7 +19,8 @@ from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local import nodes as local_nodes
 from pytest_k8sha.clusters.providers.local.options import LocalOptions
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.kubernetes.objects import Object, is_ready, name_of
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import Object, name_of
 from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.wait import eventually

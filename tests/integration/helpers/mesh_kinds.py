@@ -9,7 +9,7 @@ from typing import Any
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.registry import Registry
-from pytest_k8sha.core.kubernetes.objects import is_serving
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.model import Run, nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.cluster_health import canary

@@ -10,7 +10,8 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha.clusters.providers.local.certs import Authority, write
-from pytest_k8sha.core.kubernetes.objects import Object, condition, name_of
+from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.objects import Object, name_of
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.multicluster.engines import take

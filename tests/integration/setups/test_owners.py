@@ -12,7 +12,8 @@ import pytest
 from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.kubernetes.objects import Object, is_ready
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports.model import Result

@@ -11,7 +11,8 @@ import pytest
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError
-from pytest_k8sha.core.kubernetes.objects import Object, is_serving
+from pytest_k8sha.core.kubernetes.objects import Object
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.continuity import drill_record

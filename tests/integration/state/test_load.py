@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from pytest_k8sha.core.kubernetes.objects import is_ready
+from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.workloads.model import ZONE

@@ -12,7 +12,7 @@ from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.twin import snapshot_file
 from pytest_k8sha.clusters.usage import model
 from pytest_k8sha.clusters.usage.options import MonitoringOptions
-from pytest_k8sha.core.kubernetes.objects import is_ready
+from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.model import Run
 from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.wait import eventually

@@ -20,7 +20,8 @@ import yaml
 
 from pytest_k8sha.clusters.providers.local.certs import Authority, write
 from pytest_k8sha.core.errors import ApiError
-from pytest_k8sha.core.kubernetes.objects import Object, condition, name_of
+from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.objects import Object, name_of
 from pytest_k8sha.core.kubernetes.patches import merge
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually

@@ -30,7 +30,8 @@ from pytest_k8sha.clusters.providers.twin import (
     snapshot_file,
 )
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, StartFailed
-from pytest_k8sha.core.kubernetes.objects import is_ready, name_of
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.journal import Journal

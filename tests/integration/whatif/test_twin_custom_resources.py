@@ -12,7 +12,8 @@ import yaml
 from pytest_k8sha import reports
 from pytest_k8sha.clusters.providers.local.options import LocalOptions
 from pytest_k8sha.clusters.providers.twin import control_plane, provider, snapshot_file
-from pytest_k8sha.core.kubernetes.objects import group_of, is_ready, name_of
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import group_of, name_of
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES
 from tests import third_party

@@ -20,7 +20,7 @@ from pytest_k8sha.clusters.providers.local import nodes
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.clusters.providers.twin import control_plane, provider, reader
 from pytest_k8sha.core.errors import ApiError
-from pytest_k8sha.core.kubernetes.objects import condition
+from pytest_k8sha.core.kubernetes.conditions import condition
 from pytest_k8sha.core.runtime import descriptors
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.wait import eventually

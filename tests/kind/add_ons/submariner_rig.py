@@ -17,7 +17,7 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.core.kubernetes.objects import is_serving
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.tenancy.network.probing import probe_pods
 from pytest_k8sha.systems.kind.engine import Engine

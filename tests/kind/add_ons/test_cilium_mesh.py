@@ -14,7 +14,8 @@ import pytest
 from pytest_k8sha.clusters.fleet import Fleet
 from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.errors import ApiError
-from pytest_k8sha.core.kubernetes.objects import Object, condition
+from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.multicluster.federation import Plan

@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.core import yaml_io
-from pytest_k8sha.core.kubernetes.objects import Object, condition
+from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.lint.for_systems.network_addons import INVALID_POLICY, ClusterScope
 from pytest_k8sha.systems.cilium import policy_rules

@@ -18,7 +18,8 @@ import yaml
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.certs import Authority
 from pytest_k8sha.core.errors import ApiError
-from pytest_k8sha.core.kubernetes.objects import Object, is_ready, name_of, value_at
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import Object, name_of, value_at
 from pytest_k8sha.core.kubernetes.patches import merge
 from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.rules import mutants

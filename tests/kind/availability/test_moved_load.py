@@ -15,7 +15,8 @@ from pytest_k8sha.clusters.providers.local.nodes import accepts_pods
 from pytest_k8sha.clusters.providers.twin import reader
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes import quantity
-from pytest_k8sha.core.kubernetes.objects import is_ready, labels_of, name_of
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports import load

@@ -10,7 +10,8 @@ import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.nodes import accepts_pods
-from pytest_k8sha.core.kubernetes.objects import is_ready, labels_of, name_of
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.wait import eventually
 from tests.integration.whatif.helpers import comparison, random_setups

@@ -12,7 +12,7 @@ import yaml
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.streaming.execute import execute
-from pytest_k8sha.core.kubernetes.objects import is_ready
+from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import Settings

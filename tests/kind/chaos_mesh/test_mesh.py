@@ -11,7 +11,7 @@ import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.errors import FileProblems, Inconclusive
-from pytest_k8sha.core.kubernetes.objects import is_ready
+from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos import files
 from pytest_k8sha.faults.chaos.engine import Observation, Plan

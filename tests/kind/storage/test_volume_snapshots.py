@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.core.kubernetes.objects import is_ready
+from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup.plan import VolumePlan
 from pytest_k8sha.faults.probes.cluster_health.control_plane import server_time

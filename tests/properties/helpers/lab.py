@@ -8,13 +8,10 @@ from typing import NamedTuple
 
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.errors import ApiError
-from pytest_k8sha.core.kubernetes.objects import (
-    annotations_of,
-    condition,
-    controller,
-    is_being_deleted,
-    waiting_reason,
-)
+from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.objects import annotations_of, is_being_deleted
+from pytest_k8sha.core.kubernetes.owners import controller
+from pytest_k8sha.core.kubernetes.pod_status import waiting_reason
 from pytest_k8sha.core.wait import eventually
 from tests.integration.helpers.statuses import times
 from tests.mutants.setups import certificates

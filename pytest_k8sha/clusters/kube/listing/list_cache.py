@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from pytest_k8sha.clusters.usage.source import UsageSource
 from pytest_k8sha.core import clock, fast_json
 from pytest_k8sha.core.errors import ApiError
-from pytest_k8sha.core.kubernetes.objects import controller
+from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.runtime import garbage_collection
 

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.providers.local.commands import HEARTBEAT_LABEL
 from pytest_k8sha.core import wait
 from pytest_k8sha.core.errors import ApiError, RequestError
-from pytest_k8sha.core.kubernetes.objects import is_ready
+from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.model import Impact, Run
 
 if TYPE_CHECKING:

@@ -10,15 +10,15 @@ from pytest_k8sha.clusters.dependencies import declared
 from pytest_k8sha.clusters.providers.local.commands import HEARTBEAT_LABEL
 from pytest_k8sha.clusters.providers.twin import origin
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot, annotated
+from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.objects import (
     annotations_of,
     is_being_deleted,
-    is_ready,
     labels_of,
     name_of,
-    owner_of,
     value_at,
 )
+from pytest_k8sha.core.kubernetes.owners import owner_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object

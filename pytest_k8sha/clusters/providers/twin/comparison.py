@@ -6,7 +6,8 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.twin.gaps import listed
-from pytest_k8sha.core.kubernetes.objects import is_being_deleted, is_ready, name_of, value_at
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of, value_at
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:

@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.local.egress import VOLUME_CONTROLLERS
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.kubernetes.objects import is_being_deleted, is_ready, name_of, value_at
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of, value_at
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:

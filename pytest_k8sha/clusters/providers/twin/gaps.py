@@ -16,13 +16,8 @@ from pytest_k8sha.clusters.providers.twin.resources import (
 from pytest_k8sha.clusters.providers.twin.snapshot import is_forbidden
 from pytest_k8sha.core import commands, text
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.objects import (
-    annotations_of,
-    group_of,
-    name_of,
-    owner_of,
-    value_at,
-)
+from pytest_k8sha.core.kubernetes.objects import annotations_of, group_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES
 
 if TYPE_CHECKING:

@@ -34,7 +34,8 @@ from pytest_k8sha.clusters.providers.twin.resources import (
     is_built_in,
 )
 from pytest_k8sha.clusters.providers.twin.store import Store
-from pytest_k8sha.core.kubernetes.objects import condition, name_of, value_at
+from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:

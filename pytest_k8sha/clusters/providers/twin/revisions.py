@@ -10,7 +10,8 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.twin.resources import REVISIONS
-from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, owner_of, value_at
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.owners import owner_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client

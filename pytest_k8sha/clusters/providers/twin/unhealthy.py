@@ -8,7 +8,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.twin.resources import API_SERVICES
-from pytest_k8sha.core.kubernetes.objects import condition, is_being_deleted, value_at
+from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot

@@ -12,7 +12,8 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes import pod_resources
-from pytest_k8sha.core.kubernetes.objects import annotations_of, condition, value_at
+from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.objects import annotations_of, value_at
 from pytest_k8sha.disaster_recovery.backup.manifests import tokens
 from pytest_k8sha.disaster_recovery.backup.outcome.state import CLAIM, VOLUME, volume_key
 

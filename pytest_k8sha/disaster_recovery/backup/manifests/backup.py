@@ -26,13 +26,9 @@ from pytest_k8sha.core.errors import (
     NotEvaluated,
     UsageError,
 )
-from pytest_k8sha.core.kubernetes.objects import (
-    Object,
-    condition,
-    controller,
-    is_being_deleted,
-    value_at,
-)
+from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, value_at
+from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.disaster_recovery.backup.manifests import archive, tokens

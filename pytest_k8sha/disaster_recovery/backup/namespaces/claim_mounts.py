@@ -11,7 +11,9 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core.errors import WaitFailed, WaitTimeout
 from pytest_k8sha.core.kubernetes import pod_resources
-from pytest_k8sha.core.kubernetes.objects import controller, is_ready, labels_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.quantity import format_quantity, parse
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.disaster_recovery.backup.namespaces.method import RestoreFailed

@@ -9,13 +9,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import normalize
 from pytest_k8sha.core.errors import Inconclusive, UsageError
-from pytest_k8sha.core.kubernetes.objects import (
-    is_being_deleted,
-    is_terminated,
-    labels_of,
-    name_of,
-    value_at,
-)
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.model import LABEL_RUN
 from pytest_k8sha.disaster_recovery.backup.manifests.adaptation import adapt
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key, inventory

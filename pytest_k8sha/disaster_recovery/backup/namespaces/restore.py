@@ -7,7 +7,9 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import WaitFailed, WaitTimeout
-from pytest_k8sha.core.kubernetes.objects import condition, controller, is_being_deleted, is_ready
+from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted
+from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.disaster_recovery.backup.namespaces import destination
 from pytest_k8sha.disaster_recovery.backup.namespaces.content import list_objects

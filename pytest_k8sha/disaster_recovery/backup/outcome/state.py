@@ -6,7 +6,9 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.objects import controller, is_being_deleted, is_serving, value_at
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
+from pytest_k8sha.core.kubernetes.owners import controller
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names
 

@@ -7,15 +7,10 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.kubernetes.objects import (
-    condition,
-    is_ready,
-    labels_of,
-    name_of,
-    value_at,
-    waiting_reason,
-)
+from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_resources import containers
+from pytest_k8sha.core.kubernetes.pod_status import waiting_reason
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key

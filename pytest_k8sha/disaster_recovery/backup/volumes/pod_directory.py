@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import ImpactRefused, Inconclusive, UsageError
 from pytest_k8sha.core.kubernetes import quantity
-from pytest_k8sha.core.kubernetes.objects import container_statuses, name_of
+from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.pod_status import container_statuses
 from pytest_k8sha.core.model import Impact, nonce
 from pytest_k8sha.disaster_recovery.backup.volumes import file_digests
 from pytest_k8sha.disaster_recovery.backup.volumes.node_access import node_access

@@ -11,7 +11,9 @@ from operator import not_
 from typing import TYPE_CHECKING, Literal, Protocol
 
 from pytest_k8sha.core.errors import Inconclusive, RequestError, WaitTimeout
-from pytest_k8sha.core.kubernetes.objects import container_statuses, is_being_deleted, is_ready
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted
+from pytest_k8sha.core.kubernetes.pod_status import container_statuses
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.engine import Observation
 

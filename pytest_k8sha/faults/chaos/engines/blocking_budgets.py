@@ -8,15 +8,10 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.kubernetes.objects import (
-    condition,
-    container_statuses,
-    controller,
-    is_ready,
-    is_serving,
-    is_terminated,
-    value_at,
-)
+from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
+from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.owners import controller
+from pytest_k8sha.core.kubernetes.pod_status import container_statuses, is_serving, is_terminated
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.faults.chaos import preflight
 from pytest_k8sha.faults.chaos.effects.meters import name_of

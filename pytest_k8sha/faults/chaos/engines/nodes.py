@@ -9,7 +9,9 @@ from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.clusters.cleanup.undo import Undo
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, RequestError, UsageError
-from pytest_k8sha.core.kubernetes.objects import controller, is_ready, labels_of, name_of
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
+from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.faults.chaos import preflight
 from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Plan, Target

@@ -9,7 +9,8 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import ApiError, Inconclusive, UsageError
-from pytest_k8sha.core.kubernetes.objects import Object, container_statuses, is_serving, labels_of
+from pytest_k8sha.core.kubernetes.objects import Object, labels_of
+from pytest_k8sha.core.kubernetes.pod_status import container_statuses, is_serving
 from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import parallel_map

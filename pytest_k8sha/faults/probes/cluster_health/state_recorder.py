@@ -12,7 +12,9 @@ from typing import TYPE_CHECKING, Any, Self
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import RequestError
-from pytest_k8sha.core.kubernetes.objects import is_ready, labels_of, restart_count, value_at
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
+from pytest_k8sha.core.kubernetes.pod_status import restart_count
 from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.faults.probes.cluster_health.transition import ObservedTransition

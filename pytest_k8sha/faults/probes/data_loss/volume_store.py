@@ -12,7 +12,8 @@ from pytest_k8sha.clusters.cleanup import volume_cleanup
 from pytest_k8sha.clusters.kube.streaming.exec_session import ExecSession
 from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, RequestError
-from pytest_k8sha.core.kubernetes.objects import is_serving, name_of
+from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.faults.probes.cluster_health.transition import lost_node_tolerations
 from pytest_k8sha.faults.probes.data_loss.writes import Outcome, Record

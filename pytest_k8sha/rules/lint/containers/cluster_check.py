@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.simulated_nodes import is_simulated
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.kubernetes.objects import is_ready, value_at
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.lint.containers import memory

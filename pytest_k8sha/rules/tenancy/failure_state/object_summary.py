@@ -9,12 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from pytest_k8sha.core.kubernetes.objects import (
-    container_statuses,
-    labels_of,
-    name_of,
-    restart_count,
-)
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
+from pytest_k8sha.core.kubernetes.pod_status import container_statuses, restart_count
 
 Obj = dict[str, Any]
 

@@ -15,7 +15,9 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.objects import controller, is_terminated, labels_of, name_of
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
+from pytest_k8sha.core.kubernetes.owners import controller
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.rules.tenancy.network import namespace_labels, unevaluated
 from pytest_k8sha.rules.tenancy.network.addon_policies import AddonPolicies
 from pytest_k8sha.rules.tenancy.network.addon_reachability import AddonReachability

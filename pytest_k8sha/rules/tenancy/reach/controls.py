@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.core.kubernetes.objects import is_serving, name_of
+from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.network.addresses import join_host_port
 from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.rules.tenancy.network.cluster_view import containers, declared_ports

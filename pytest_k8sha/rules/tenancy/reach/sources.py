@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core.errors import Inconclusive, UsageError
-from pytest_k8sha.core.kubernetes.objects import is_terminated, labels_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.rules.tenancy.network.cluster_view import account_of

@@ -11,7 +11,8 @@ from pytest_k8sha.clusters.verbs.pods import pods_of
 from pytest_k8sha.clusters.verbs.references import ObjectName
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, UsageError
-from pytest_k8sha.core.kubernetes.objects import is_serving, name_of
+from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Namespace
 from pytest_k8sha.rules.tenancy.network.port_ranges import LAST

@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.limit_ranges import container_defaults
-from pytest_k8sha.core.kubernetes.objects import is_terminated, name_of
+from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.rules.tenancy.messages import listed
 

@@ -9,7 +9,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from pytest_k8sha.core.kubernetes.objects import Object, controller, labels_of
+from pytest_k8sha.core.kubernetes.objects import Object, labels_of
+from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.rules.workloads.admission import match_conditions
 from pytest_k8sha.rules.workloads.admission.match_conditions import Partial

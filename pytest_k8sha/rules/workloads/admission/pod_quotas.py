@@ -10,7 +10,7 @@ from fractions import Fraction
 from typing import Any, NamedTuple
 
 from pytest_k8sha.core.kubernetes import pod_resources
-from pytest_k8sha.core.kubernetes.objects import is_terminated
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 
 _COMPUTE = ("cpu", "memory")
 

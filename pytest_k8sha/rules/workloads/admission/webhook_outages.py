@@ -7,15 +7,19 @@ from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes import pod_resources
-from pytest_k8sha.core.kubernetes.objects import Object, controller
+from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.rules.workloads.admission import admission_requests
 from pytest_k8sha.rules.workloads.admission.admission_requests import NAME_LABEL, Request
 from pytest_k8sha.rules.workloads.admission.webhooks import RULE, Hook
 from pytest_k8sha.rules.workloads.workload import ports_of
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 SYSTEM_NAMESPACES = ("kube-system", "calico-system", "cilium", "kube-flannel")
 """Where kube-proxy, DNS and the network plugin run. The API server reaches no Service without them."""

@@ -10,7 +10,9 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.objects import controller, is_serving, labels_of
+from pytest_k8sha.core.kubernetes.objects import labels_of
+from pytest_k8sha.core.kubernetes.owners import controller
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.kubernetes.selectors import covers, selects
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads.admission import admission_requests, match_conditions

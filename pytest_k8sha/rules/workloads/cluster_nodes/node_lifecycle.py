@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from functools import cache
 from typing import Any
 
-from pytest_k8sha.core.kubernetes.objects import condition
+from pytest_k8sha.core.kubernetes.conditions import condition
 from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import by_priority
 from pytest_k8sha.rules.workloads.model import age
 

@@ -6,7 +6,8 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, owner_of, value_at
+from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, value_at
+from pytest_k8sha.core.kubernetes.owners import owner_of
 
 ETCD_ROLE = "node-role.kubernetes.io/etcd"
 _API_SERVER_ROLES = (

@@ -8,7 +8,9 @@ from functools import cache, partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding, ref_of
-from pytest_k8sha.core.kubernetes.objects import Object, is_terminated, name_of, owner_of, value_at
+from pytest_k8sha.core.kubernetes.objects import Object, name_of, value_at
+from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.quantity import scaled
 from pytest_k8sha.core.kubernetes.selectors import text
 from pytest_k8sha.core.safety.free_text import redact_text

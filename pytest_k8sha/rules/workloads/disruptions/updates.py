@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive, RequestError
 from pytest_k8sha.core.finding import Finding, Location
-from pytest_k8sha.core.kubernetes.objects import Object, is_terminated, value_at
+from pytest_k8sha.core.kubernetes.objects import Object, value_at
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.quantity import scaled
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import custom_kinds, remedies, unmanaged_pods

@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.fix import Change, Fix
-from pytest_k8sha.core.kubernetes.objects import owner_of, value_at
+from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import (
     desired_healthy,
     selected_replicas,

@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.fix import Change, Fix
 from pytest_k8sha.core.kubernetes import pod_resources
-from pytest_k8sha.core.kubernetes.objects import is_ready, value_at
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.quantity import scaled
 from pytest_k8sha.rules.workloads.disruptions import surge
 from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import counts

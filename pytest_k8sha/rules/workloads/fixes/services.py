@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.fix import Fix
-from pytest_k8sha.core.kubernetes.objects import Object, owner_of
+from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.selectors import required_labels
 from pytest_k8sha.rules.workloads.fixes import disruption_budgets
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable, replacing
@@ -19,6 +19,7 @@ from pytest_k8sha.rules.workloads.workload import long_running, ports_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 def _can_serve(inventory: Inventory, workload: Workload, service: Object) -> bool:

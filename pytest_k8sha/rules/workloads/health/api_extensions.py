@@ -7,13 +7,8 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.commands import command
-from pytest_k8sha.core.kubernetes.objects import (
-    condition,
-    is_being_deleted,
-    labels_of,
-    name_of,
-    value_at,
-)
+from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.workloads.health import conditions

@@ -6,7 +6,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.objects import annotations_of, condition, is_ready, value_at
+from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
+from pytest_k8sha.core.kubernetes.objects import annotations_of, value_at
 from pytest_k8sha.rules.workloads import remedies
 from pytest_k8sha.rules.workloads.cluster_nodes import node_lifecycle
 from pytest_k8sha.rules.workloads.health import conditions, node_conditions, polarity

@@ -7,7 +7,9 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.listing.summaries import ERRORS, PARTS, PHASES
-from pytest_k8sha.core.kubernetes.objects import controller, group_of, is_ready, value_at
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import group_of, value_at
+from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.rules.workloads.health import fields, polarity
 from pytest_k8sha.rules.workloads.health.state import (
     IN_PROGRESS,

@@ -11,13 +11,10 @@ from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.objects import (
-    condition,
-    group_of,
-    is_terminated,
-    owner_of,
-    value_at,
-)
+from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.objects import group_of, value_at
+from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.rules.workloads.health import polarity
 from pytest_k8sha.rules.workloads.health.state import (
     IN_PROGRESS,

@@ -8,15 +8,9 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.verbs import failures
 from pytest_k8sha.core.commands import command
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.objects import (
-    condition,
-    group_of,
-    is_being_deleted,
-    is_ready,
-    name_of,
-    owner_of,
-    value_at,
-)
+from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
+from pytest_k8sha.core.kubernetes.objects import group_of, is_being_deleted, name_of, value_at
+from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.rules.workloads.health import conditions
 from pytest_k8sha.rules.workloads.health.scheduling import Scheduling
 from pytest_k8sha.rules.workloads.health.state import (

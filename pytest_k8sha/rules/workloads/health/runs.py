@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.listing.summaries import END_TIMES, START_TIMES
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.objects import condition, name_of, value_at
+from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.rules.workloads.health import conditions, fields
 from pytest_k8sha.rules.workloads.health.state import (
     DAY,

@@ -8,15 +8,11 @@ from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.kubernetes import selectors
+from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
 from pytest_k8sha.core.kubernetes.label_index import SelectorIndex
-from pytest_k8sha.core.kubernetes.objects import (
-    condition,
-    is_being_deleted,
-    is_ready,
-    is_terminated,
-    labels_of,
-    owner_of,
-)
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of
+from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.workloads.cluster_nodes.node_lifecycle import is_temporary
 from pytest_k8sha.rules.workloads.health import capacity

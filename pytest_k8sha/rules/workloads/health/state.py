@@ -16,12 +16,12 @@ from pytest_k8sha.core.kubernetes.objects import (
     annotations_of,
     group_of,
     is_being_deleted,
-    is_terminated,
     labels_of,
     name_of,
-    owner_of,
     value_at,
 )
+from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.model import LABEL_RUN, ObjectRef
 from pytest_k8sha.rules.workloads.inventory import YOUNG

@@ -6,13 +6,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.objects import (
-    is_being_deleted,
-    is_serving,
-    is_terminated,
-    labels_of,
-    name_of,
-)
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, name_of
+from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:

@@ -8,7 +8,8 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from pytest_k8sha.core.kubernetes import taints
-from pytest_k8sha.core.kubernetes.objects import Object, is_ready, labels_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import Object, labels_of, name_of, value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads.cluster_nodes.node_lifecycle import is_temporary, removal_taints
 

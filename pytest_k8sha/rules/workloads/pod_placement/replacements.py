@@ -10,7 +10,7 @@ from functools import cache, partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.kubernetes.objects import Object, is_terminated
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.taints import tolerates
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.catalogue import Cause, check
@@ -27,6 +27,7 @@ from pytest_k8sha.rules.workloads.scheduler.topology import PLACES, REHEARSE, To
 from pytest_k8sha.rules.workloads.unmanaged_pods import left_out
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.scheduler.volumes import Tie, Volume
 

@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.conditions import condition
 from pytest_k8sha.core.kubernetes.label_index import LabelIndex
-from pytest_k8sha.core.kubernetes.objects import annotations_of, condition, owner_of, value_at
+from pytest_k8sha.core.kubernetes.objects import annotations_of, value_at
+from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.rules.workloads.workload import Workload
 
 if TYPE_CHECKING:

@@ -11,13 +11,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes import selectors
-from pytest_k8sha.core.kubernetes.objects import (
-    is_being_deleted,
-    is_terminated,
-    labels_of,
-    name_of,
-    value_at,
-)
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.workloads import remedies, unmanaged_pods

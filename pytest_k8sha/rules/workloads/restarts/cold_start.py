@@ -14,14 +14,10 @@ from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.kubernetes.objects import (
-    Object,
-    controller,
-    is_terminated,
-    labels_of,
-    value_at,
-)
+from pytest_k8sha.core.kubernetes.objects import Object, labels_of, value_at
+from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.pod_resources import containers
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads.admission import admission_requests

@@ -11,13 +11,9 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes import limit_ranges
-from pytest_k8sha.core.kubernetes.objects import (
-    annotations_of,
-    is_terminated,
-    labels_of,
-    owner_of,
-    value_at,
-)
+from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, value_at
+from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.rules.workloads import remedies
 from pytest_k8sha.rules.workloads.objects import newest
 from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.finding import Finding, Location
 from pytest_k8sha.core.kubernetes import pod_resources, taints
-from pytest_k8sha.core.kubernetes.objects import is_ready
+from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.rules.workloads.cluster_nodes.new_nodes import NewNodes
 from pytest_k8sha.rules.workloads.restarts import kubelet
 from pytest_k8sha.rules.workloads.restarts.anti_affinity import AntiAffinity

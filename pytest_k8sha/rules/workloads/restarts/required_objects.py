@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.objects import Object, owner_of, value_at
+from pytest_k8sha.core.kubernetes.objects import Object, value_at
+from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.rules.workloads.pod_specs.pod_references import Reference, references
 
 if TYPE_CHECKING:

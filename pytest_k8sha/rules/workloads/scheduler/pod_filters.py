@@ -12,7 +12,8 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from pytest_k8sha.core.kubernetes.label_index import SelectorIndex
-from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, is_terminated
+from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.rules.workloads.model import Inventory, Workload
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import Term, required_affinity, terms_of
 

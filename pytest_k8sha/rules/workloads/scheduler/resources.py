@@ -11,7 +11,9 @@ from functools import cache, cached_property
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.kubernetes import pod_resources
-from pytest_k8sha.core.kubernetes.objects import is_being_deleted, is_terminated, owner_of, value_at
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
+from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.rules.workloads.scheduler.topology import PLACES
 from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names
 

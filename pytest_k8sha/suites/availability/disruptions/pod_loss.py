@@ -8,7 +8,8 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.kubernetes.objects import is_ready, value_at
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.faults.chaos.engines.pods import PodsEngine

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.finding import ref_of
-from pytest_k8sha.core.kubernetes.objects import Object, is_serving
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.faults.chaos.effects.meters import name_of
 from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
@@ -25,6 +25,7 @@ from pytest_k8sha.rules.workloads.model import subject
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.faults.chaos.spec import ExperimentSpec
     from pytest_k8sha.faults.probes.target import Target
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold

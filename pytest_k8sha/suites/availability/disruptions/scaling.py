@@ -12,7 +12,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.finding import Subject
-from pytest_k8sha.core.kubernetes.objects import Object, condition, value_at
+from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.faults.probes.cluster_health.transition import ObservedTransition

@@ -16,7 +16,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.finding import Subject
-from pytest_k8sha.core.kubernetes.objects import Object, is_serving
+from pytest_k8sha.core.kubernetes.objects import Object
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.faults.chaos.faults import CHECK_RISKS, pod_fault

@@ -20,7 +20,9 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.kubernetes import taints
-from pytest_k8sha.core.kubernetes.objects import is_ready, is_serving, name_of, value_at
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.reason_code import skip_code
 from pytest_k8sha.core.wait import eventually, wait_at_most

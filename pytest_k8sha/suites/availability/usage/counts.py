@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.usage import model
 from pytest_k8sha.clusters.usage.control_plane import DEFAULT_ETCD_QUOTA
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.objects import is_ready, value_at
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.usage.figures import SAMPLE, Figure, Gap, Observation, size
 from pytest_k8sha.rules.workloads.cluster_nodes.node_roles import is_control_plane

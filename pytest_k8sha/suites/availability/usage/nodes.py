@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.usage import model
 from pytest_k8sha.core.kubernetes import pod_resources
-from pytest_k8sha.core.kubernetes.objects import name_of, owner_of
+from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.rules.usage.figures import SAMPLE, Figure, Gap, Observation, cores, size
 from pytest_k8sha.rules.workloads.unmanaged_pods import runs_to_completion
 from pytest_k8sha.suites.availability.usage.scope import NAME_PROMETHEUS, Scope, resource

@@ -10,13 +10,9 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes import quantity
-from pytest_k8sha.core.kubernetes.objects import (
-    is_being_deleted,
-    is_terminated,
-    labels_of,
-    name_of,
-    owner_of,
-)
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, name_of
+from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import (
     NodeAutoscaler,

@@ -8,7 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, WaitTimeout
-from pytest_k8sha.core.kubernetes.objects import condition, has_started, is_ready, name_of
+from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
+from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.pod_status import has_started
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import Cause, check

@@ -10,7 +10,8 @@ from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.kube.streaming.forward import LANES
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError, WaitTimeout
-from pytest_k8sha.core.kubernetes.objects import container_statuses, name_of, restart_count
+from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.pod_status import container_statuses, restart_count
 from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.rules.catalogue import Cause, check

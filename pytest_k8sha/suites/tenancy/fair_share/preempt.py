@@ -10,7 +10,9 @@ from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.kubernetes import pod_resources
-from pytest_k8sha.core.kubernetes.objects import condition, is_terminated, name_of
+from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.quantity import format_quantity, parse
 from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.rules.catalogue import Cause, check

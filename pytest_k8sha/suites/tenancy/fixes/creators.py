@@ -15,7 +15,8 @@ from itertools import product
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import K8shaError
-from pytest_k8sha.core.kubernetes.objects import group_of, name_of, owner_of
+from pytest_k8sha.core.kubernetes.objects import group_of, name_of
+from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.rules.tenancy.permissions.access_types import Pair, Rule
 from pytest_k8sha.rules.tenancy.permissions.rbac_rules import RbacRules
 from pytest_k8sha.suites.tenancy.fixes import pod_specs

@@ -12,13 +12,8 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.fix import Fix
-from pytest_k8sha.core.kubernetes.objects import (
-    annotations_of,
-    labels_of,
-    name_of,
-    owner_of,
-    value_at,
-)
+from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.suites.tenancy.fixes import creators, pod_specs
 
 if TYPE_CHECKING:

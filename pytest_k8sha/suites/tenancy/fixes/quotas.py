@@ -9,7 +9,9 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.fix import Fix
-from pytest_k8sha.core.kubernetes.objects import is_terminated, name_of, owner_of, value_at
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.rules.tenancy.resource_usage.resource_limits import bounded, quotas
 from pytest_k8sha.rules.workloads.fixes.spreading import REPLICAS
 from pytest_k8sha.suites.tenancy.fixes import creators

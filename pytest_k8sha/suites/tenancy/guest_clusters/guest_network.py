@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.kubernetes.objects import is_ready, name_of
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import Cause, check

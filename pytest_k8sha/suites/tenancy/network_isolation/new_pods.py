@@ -17,11 +17,11 @@ from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.kube.streaming.forward import LANES
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import RequestError, WaitTimeout
-from pytest_k8sha.core.kubernetes.objects import (
+from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.pod_status import (
     container_states,
     container_statuses,
     is_terminated,
-    value_at,
 )
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.network.addresses import join_host_port

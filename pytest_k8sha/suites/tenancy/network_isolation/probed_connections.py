@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.core.kubernetes.objects import is_serving, name_of
+from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.network import unevaluated
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Namespace, Pod, namespaces_of

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, WaitTimeout
-from pytest_k8sha.core.kubernetes.objects import container_states, has_started
+from pytest_k8sha.core.kubernetes.pod_status import container_states, has_started
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import ADMISSION, judge_denial

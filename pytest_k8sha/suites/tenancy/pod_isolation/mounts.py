@@ -10,7 +10,9 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core.errors import NotEvaluated, WaitTimeout
-from pytest_k8sha.core.kubernetes.objects import container_states, has_started, is_ready, name_of
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.pod_status import container_states, has_started
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import Cause, check

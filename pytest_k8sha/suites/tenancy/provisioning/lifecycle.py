@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated, RequestError, WaitTimeout
-from pytest_k8sha.core.kubernetes.objects import is_being_deleted, is_terminated, labels_of, name_of
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, name_of
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.core.wait import eventually

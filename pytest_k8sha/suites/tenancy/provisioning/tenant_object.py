@@ -14,7 +14,8 @@ from fractions import Fraction
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import FileProblems, NotEvaluated
-from pytest_k8sha.core.kubernetes.objects import condition, labels_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.quantity import format_quantity, parse
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import wait_at_most

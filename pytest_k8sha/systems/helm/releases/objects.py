@@ -13,9 +13,9 @@ from pytest_k8sha.core.kubernetes.objects import (
     annotations_of,
     labels_of,
     name_of,
-    owner_of,
     value_at,
 )
+from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.core.wait import await_no_problem

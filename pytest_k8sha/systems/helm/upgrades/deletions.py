@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.objects import is_being_deleted, owner_of, value_at
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
+from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.faults.chaos.engines.blocking_budgets import SWITCHOVER_KINDS
 from pytest_k8sha.rules.workloads.pod_specs.pod_references import references
 from pytest_k8sha.systems.helm.releases.objects import CLAIM, DEFINITION, State, pods_of

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.objects import is_being_deleted, owner_of
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted
+from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.systems.helm.releases.objects import CLAIM, DEFINITION, hook_events
 from pytest_k8sha.systems.helm.upgrades import deletions, differences, refusals, repetition

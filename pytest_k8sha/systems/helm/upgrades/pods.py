@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
 from pytest_k8sha.core.kubernetes import pod_resources
-from pytest_k8sha.core.kubernetes.objects import is_serving, labels_of
+from pytest_k8sha.core.kubernetes.objects import labels_of
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.rules.workloads.pod_specs.pod_references import (
     CLUSTER_SCOPED,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.objects import owner_of
+from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.core.wait import await_no_problem
 from pytest_k8sha.systems.helm.releases.objects import (

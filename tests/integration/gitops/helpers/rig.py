@@ -15,7 +15,8 @@ from typing import Any, ClassVar
 
 import yaml
 
-from pytest_k8sha.core.kubernetes.objects import Object, condition, name_of, value_at
+from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.objects import Object, name_of, value_at
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually

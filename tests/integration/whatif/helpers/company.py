@@ -22,7 +22,9 @@ from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.clusters.providers.local.nodes import connect
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.clusters.providers.twin.store import Store
-from pytest_k8sha.core.kubernetes.objects import Object, is_ready, is_terminated
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import Object
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import eventually

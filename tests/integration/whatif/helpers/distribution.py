@@ -11,7 +11,8 @@ from pathlib import Path
 
 import yaml
 
-from pytest_k8sha.core.kubernetes.objects import is_ready, name_of
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.wait import eventually
 from tests.integration.whatif.helpers import source_objects as build
 from tests.integration.whatif.helpers.source_objects import ZONE, create, manifest

@@ -10,12 +10,11 @@ from dataclasses import dataclass, field
 from pytest_k8sha.clusters.kube.client import Client
 from pytest_k8sha.clusters.providers.base import Faults
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
 from pytest_k8sha.core.kubernetes.objects import (
     Object,
     annotations_of,
-    condition,
     is_being_deleted,
-    is_ready,
     labels_of,
     name_of,
 )

@@ -10,7 +10,7 @@ import pytest
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, WaitTimeout
-from pytest_k8sha.core.kubernetes import objects
+from pytest_k8sha.core.kubernetes import conditions, objects, pod_status
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.disaster_recovery.backup import helper_pod
 from pytest_k8sha.faults.probes.cluster_health import canary
@@ -130,7 +130,7 @@ def test_a_persona_creates_and_the_administrator_deletes() -> None:
 def test_the_wait_retries_server_errors_and_reads_no_ready_pod_again(fake_clock: None) -> None:
     cluster = cluster_with(api_error(503), UNSCHEDULABLE, READY)
     with escape_pods.running(cluster, [manifest("b"), manifest("a")]) as pods:
-        assert [(objects.name_of(pod), objects.is_ready(pod)) for pod in pods] == [
+        assert [(objects.name_of(pod), conditions.is_ready(pod)) for pod in pods] == [
             ("b", True),
             ("a", True),
         ]
@@ -273,7 +273,11 @@ def test_a_crash_loop_is_a_start_failure() -> None:
     "pod", [{}, {"status": None}, {"status": {"containerStatuses": [{"state": None}]}}]
 )
 def test_a_pod_without_a_status_can_be_read(pod: Object) -> None:
-    assert (objects.has_started(pod), objects.restart_count(pod), helper_pods.explain(pod)) == (
+    assert (
+        pod_status.has_started(pod),
+        pod_status.restart_count(pod),
+        helper_pods.explain(pod),
+    ) == (
         False,
         0,
         "",

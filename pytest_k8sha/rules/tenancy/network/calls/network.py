@@ -11,13 +11,9 @@ from pytest_k8sha.clusters.dependencies.declared import pods_by_workload
 from pytest_k8sha.clusters.dependencies.graph import parts_of
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.label_index import LabelIndex, SelectorIndex
-from pytest_k8sha.core.kubernetes.objects import (
-    is_terminated,
-    labels_of,
-    name_of,
-    owner_of,
-    value_at,
-)
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Namespace, Pod
 from pytest_k8sha.rules.tenancy.network.policy import NAME_LABEL
 from pytest_k8sha.rules.workloads.pod_specs.ports import target_of

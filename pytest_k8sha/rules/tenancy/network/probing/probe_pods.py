@@ -12,7 +12,8 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core.errors import NotEvaluated, RequestError, WaitTimeout
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.objects import is_ready, name_of
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import eventually

@@ -9,14 +9,9 @@ from pytest_k8sha.clusters.verbs import container_logs
 from pytest_k8sha.clusters.verbs.failures import NEVER
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError
-from pytest_k8sha.core.kubernetes.objects import (
-    annotations_of,
-    is_being_deleted,
-    is_serving,
-    name_of,
-    owner_of,
-    value_at,
-)
+from pytest_k8sha.core.kubernetes.objects import annotations_of, is_being_deleted, name_of, value_at
+from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.safety.secret_masks import Masks
 from pytest_k8sha.core.text import one_line
 from pytest_k8sha.systems.helm.releases import pod_failures

@@ -6,14 +6,9 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import ApiError, NotEvaluated
-from pytest_k8sha.core.kubernetes.objects import (
-    annotations_of,
-    is_serving,
-    labels_of,
-    name_of,
-    owner_of,
-    value_at,
-)
+from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.faults.probes.data_loss.stores import READ_TIMEOUT, FileStore
 from pytest_k8sha.faults.probes.data_loss.writes import Outcome, Record

@@ -8,7 +8,9 @@ from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
 from pytest_k8sha.clusters.verbs.conditions import readiness
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.kubernetes.objects import group_of, is_terminated, owner_of
+from pytest_k8sha.core.kubernetes.objects import group_of
+from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.systems.helm.releases.objects import DEFINITION, WORKLOADS, pods_of
 from pytest_k8sha.systems.helm.upgrades.real_pods.observations import Managed

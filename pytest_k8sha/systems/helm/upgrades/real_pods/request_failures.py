@@ -9,7 +9,8 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.objects import name_of, owner_of, value_at
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.quantity import scaled
 from pytest_k8sha.faults.probes.sample import Outcome, Sample
 from pytest_k8sha.systems.helm.releases.objects import pods_of

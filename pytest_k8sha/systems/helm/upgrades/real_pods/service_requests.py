@@ -6,7 +6,8 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.core.kubernetes.objects import annotations_of, is_serving, labels_of, value_at
+from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, value_at
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.rules.workloads.networking.service_frontends import PATH

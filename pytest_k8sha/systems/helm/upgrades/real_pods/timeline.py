@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError
-from pytest_k8sha.core.kubernetes.objects import is_being_deleted, is_serving
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Resource
