@@ -70,7 +70,9 @@ class Sweep:
         only_built_in = not any(map(self._may_have_custom_resources, collections))
         namespaces = set()
         if _NAMESPACES in collections:
-            namespaces = {str(item["metadata"]["name"]) for item in self._items(_NAMESPACES)}
+            namespaces = {
+                str(item["metadata"]["name"]) for item in self._left_to_delete(_NAMESPACES)
+            }
 
         early = [path for path in collections if _is_deleted_early(path)]
         self._delete_early(early)
@@ -112,36 +114,46 @@ class Sweep:
             return True
 
         try:
-            return bool(self._items(path))
+            return bool(self._left_to_delete(path))
         except K8shaError:
             return True
 
     def _delete_early(self, paths: Iterable[str]) -> None:
         """Deletes the objects whose finalizers need other objects, and waits until they are gone."""
+        # Each deletion can take minutes, so all of them start before the first wait.
+        deleting = []
         for path in paths:
             try:
                 if self._delete_in_collection(path):
-                    self._wait_until_empty(path)
+                    deleting.append(path)
             except K8shaError as error:
-                problem = f"{path} on {self._cluster.name}: {error}"
+                self._keep_namespace_of(path, error)
 
-                # Without the Secrets in the namespace, a controller may never finish the deletion.
-                namespace = Target.of(path).namespace
-                if namespace:
-                    self._kept_namespaces.add(namespace)
-                    problem += (
-                        f"; namespace {namespace} is kept, because the deletion needs its objects"
-                    )
-                self._remains.append(problem)
+        for path in deleting:
+            try:
+                self._wait_until_empty(path)
+            except K8shaError as error:
+                self._keep_namespace_of(path, error)
+
+    def _keep_namespace_of(self, path: str, error: K8shaError) -> None:
+        """Reports an early deletion that failed, and excludes its namespace from the cleanup."""
+        problem = f"{path} on {self._cluster.name}: {error}"
+
+        # Without the Secrets in the namespace, a controller may never finish the deletion.
+        namespace = Target.of(path).namespace
+        if namespace:
+            self._kept_namespaces.add(namespace)
+            problem += f"; namespace {namespace} is kept, because the deletion needs its objects"
+        self._remains.append(problem)
 
     def _wait_until_empty(self, path: str) -> None:
         eventually(
-            lambda: not self._items(path),
+            lambda: not self._left_to_delete(path),
             what=f"{path} has no objects of the run left",
             timeout=GONE_DEADLINE,
         )
 
-    def _items(self, path: str) -> list[dict[str, Any]]:
+    def _left_to_delete(self, path: str) -> list[dict[str, Any]]:
         """Lists the objects with the run's label in a collection, except the namespaces that are kept."""
         items: list[dict[str, Any]] = []
         with ApiError.suppress(404):  # the kind itself is gone, with its CustomResourceDefinition
@@ -154,7 +166,7 @@ class Sweep:
     def _delete_in_collection(self, path: str) -> bool:
         """Deletes the run's objects in one collection, and returns whether there is something to wait for."""
         target = Target.of(path)
-        items = self._items(path)
+        items = self._left_to_delete(path)
 
         # A foreground deletion would remove the dependents that the finalizers of an early deletion need.
         policy = (
@@ -207,12 +219,12 @@ class Sweep:
         with suppress(WaitTimeout):  # the caller reports namespaces that are stuck
             eventually(
                 lambda: all(
-                    item["metadata"]["name"] in denied for item in self._items(_NAMESPACES)
+                    item["metadata"]["name"] in denied for item in self._left_to_delete(_NAMESPACES)
                 ),
                 what="the deleted namespaces are gone",
                 timeout=GONE_DEADLINE,
             )
-        for meta in (item["metadata"] for item in self._items(_NAMESPACES)):
+        for meta in (item["metadata"] for item in self._left_to_delete(_NAMESPACES)):
             if meta["name"] in denied and not meta.get("deletionTimestamp"):
                 raise denied[meta["name"]]
 
@@ -220,5 +232,5 @@ class Sweep:
         """Returns what blocks the deletion of each namespace, as the end of a message."""
         if path != _NAMESPACES:
             return ""
-        names = [str(item["metadata"]["name"]) for item in self._items(path)]
+        names = [str(item["metadata"]["name"]) for item in self._left_to_delete(path)]
         return "; " + "; ".join(f"{name}: {self._cluster.remains(name)}" for name in names)

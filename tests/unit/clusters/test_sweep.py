@@ -78,6 +78,26 @@ def test_a_cluster_that_is_not_gone_is_reported_and_keeps_its_namespace(clean_up
     assert "namespaces/guest/clusters" in problem
 
 
+def test_all_clusters_are_deleted_before_the_first_is_awaited(monkeypatch):
+    monkeypatch.setattr(sweep, "GONE_DEADLINE", 0.1)
+    clusters = [CLUSTER, CLUSTER.replace("namespaces/guest", "namespaces/other")]
+    deleted = []
+    problems = []
+
+    def request(method, path, **_):
+        """Neither Cluster disappears until both are being deleted."""
+        if method == "DELETE":
+            deleted.append(path)
+        if deleted == clusters:
+            return {"items": []}
+        return {"items": [{"metadata": {"name": "guest", "uid": "1"}}]}
+
+    Sweep(Mock(client=Mock(request=request)), [], problems, dry_run=False).run(clusters)
+
+    assert deleted == clusters
+    assert problems == []
+
+
 @pytest.mark.parametrize(("has_custom_resource", "in_background"), [(False, ["guest"]), (True, [])])
 def test_a_namespace_is_awaited_only_while_it_has_custom_resources(
     monkeypatch: pytest.MonkeyPatch, in_background: list[str], *, has_custom_resource: bool
