@@ -25,11 +25,17 @@ if TYPE_CHECKING:
 
 
 @pytest.fixture(scope="session")
-def _read_inventory() -> Callable[[Cluster, list[str]], Inventory]:
+def _were_ready() -> dict[str, set[str]]:
+    """The workloads, budgets and nodes of each cluster that were ready when a check last read them."""
+    return {}
+
+
+@pytest.fixture(scope="session")
+def _read_inventory(_were_ready: dict[str, set[str]]) -> Callable[[Cluster, list[str]], Inventory]:
     """Reads the workloads of some namespaces. Waits for new ones, and for those that an earlier check disrupted."""
     from pytest_k8sha.rules.workloads.inventory import current
 
-    return partial(current, waited={}, were_ready={})
+    return partial(current, waited={}, were_ready=_were_ready)
 
 
 @pytest.fixture(scope="session")
@@ -115,11 +121,11 @@ def goals(request: pytest.FixtureRequest) -> Mapping[str, float]:
 
 
 @pytest.fixture(scope="session")
-def broken_workloads() -> BrokenWorkloads:
+def broken_workloads(_were_ready: dict[str, set[str]]) -> BrokenWorkloads:
     """The workloads that are broken without a fault."""
     from pytest_k8sha.suites.availability.broken_workloads import BrokenWorkloads
 
-    return BrokenWorkloads()
+    return BrokenWorkloads(_were_ready)
 
 
 @pytest.fixture(scope="session")

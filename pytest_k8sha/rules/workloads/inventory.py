@@ -269,7 +269,7 @@ def current(
 ) -> Inventory:
     """Reads the inventory, and waits for workloads only if the cluster may have changed.
 
-    It acts like `settled` on the first call and after each fault, and otherwise like `read`.
+    It acts like `recovered` on the first call and after each fault, and otherwise like `read`.
     By cluster, ``waited`` stores the turn of the snapshot, and ``were_ready`` what was ready then.
     """
     if waited.get(cluster.name) == cluster.snapshot.turn:
@@ -278,11 +278,23 @@ def current(
     if were_ready is None:
         were_ready = {}
 
+    inventory = recovered(cluster, namespaces, were_ready)
+    waited[cluster.name] = cluster.snapshot.turn
+    return inventory
+
+
+def recovered(
+    cluster: Cluster,
+    namespaces: Collection[str],
+    were_ready: MutableMapping[str, set[str]],
+    *,
+    ignore: Collection[str] = (),
+) -> Inventory:
+    """Like `settled`, and waits for what was ready at the last call. ``were_ready`` stores that, by cluster."""
     # The effects of a fault can outlast it. For example, nodes cannot renew their leases while etcd has no
     # quorum, so the node controller may mark their pods as not ready when the quorum returns.
     ready_before = were_ready.get(cluster.name, set())
-    inventory = settled(cluster, namespaces, were_ready=ready_before)
-    waited[cluster.name] = cluster.snapshot.turn
+    inventory = settled(cluster, namespaces, ignore=ignore, were_ready=ready_before)
 
     # Keep what this read did not cover, because a later check may read other namespaces.
     readiness = dict.fromkeys(ready_before, True) | _readiness(inventory)

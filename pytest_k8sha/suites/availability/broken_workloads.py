@@ -17,7 +17,7 @@ from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import unmanaged_pods
-from pytest_k8sha.rules.workloads.inventory import YOUNG, settled, without
+from pytest_k8sha.rules.workloads.inventory import YOUNG, recovered, without
 from pytest_k8sha.rules.workloads.model import age, require
 from pytest_k8sha.suites.availability import control_sets
 
@@ -168,9 +168,13 @@ def _stuck_failure(pod: Object) -> Failure | None:
 
 
 class BrokenWorkloads:
-    """Tracks the broken workloads of each cluster during a run."""
+    """Tracks the broken workloads of each cluster during a run.
 
-    def __init__(self) -> None:
+    ``were_ready`` has what was ready at the last read of each cluster, which may be that of a read-only check.
+    """
+
+    def __init__(self, were_ready: dict[str, set[str]] | None = None) -> None:
+        self._were_ready = {} if were_ready is None else were_ready
         self._reported: defaultdict[str, set[str]] = defaultdict(set)
         self._excluded: defaultdict[str, dict[str, Failure]] = defaultdict(dict)
         self._unsupported: defaultdict[str, list[str]] = defaultdict(list)
@@ -226,14 +230,15 @@ class BrokenWorkloads:
 
     def healthy(self, cluster: Cluster, namespaces: Collection[str]) -> Inventory:
         """Reads the inventory for an experiment, without the broken workloads, and without waiting
-        for them.
+        for them. It waits for new workloads, and for those that recover from an earlier fault.
 
         Also excludes workloads without a selector, which is needed to recognise replacement pods.
         """
         cluster.snapshot.forget()
-        inventory = settled(
+        inventory = recovered(
             cluster,
             namespaces,
+            self._were_ready,
             ignore={*self._reported[cluster.name], *self._excluded[cluster.name]},
         )
         inventory = replace(inventory, replica_groups=[])

@@ -9,6 +9,7 @@ import pytest
 from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
 from pytest_k8sha.rules.workloads import inventory
 from pytest_k8sha.rules.workloads.model import Inventory, Workload
+from pytest_k8sha.suites.availability.broken_workloads import BrokenWorkloads
 
 
 def ready_status(is_ready):
@@ -65,6 +66,22 @@ def test_what_was_ready_before_a_fault_is_waited_for(read, disrupted):
     ready = read(state())
 
     assert read(state(**{disrupted: False}), ready) is ready
+
+
+@pytest.mark.parametrize("first_reader", ["read-only check", "experiment"])
+def test_an_experiment_waits_for_recovery_from_an_earlier_fault(monkeypatch, first_reader):
+    cluster = SimpleNamespace(name="east", snapshot=Snapshot(None), only_read=False)
+    states = [state(), state(node=False), state()]
+    monkeypatch.setattr(inventory, "read", lambda *_: states.pop(0))
+    were_ready = {}
+    broken_workloads = BrokenWorkloads(were_ready)
+
+    if first_reader == "experiment":
+        broken_workloads.healthy(cluster, [])
+    else:
+        inventory.current(cluster, [], {}, were_ready)
+
+    assert broken_workloads.healthy(cluster, []).nodes == state().nodes
 
 
 def test_what_was_not_ready_before_a_fault_is_not_waited_for(read):
