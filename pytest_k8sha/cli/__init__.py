@@ -1,4 +1,7 @@
-"""The command ``k8sha``. Importing this package is cheap; each command imports what it needs when it runs."""
+"""The command ``k8sha``. Importing this package is cheap; each command imports what it needs when it runs.
+
+Start with `app`, which maps each command to its module. The packages group the commands by task.
+"""
 
 from __future__ import annotations
 

@@ -1,1 +1,4 @@
-"""Reads, validates, runs, records and recovers drills (``*.drill.yaml``)."""
+"""Reads, validates, runs, records and recovers drills (``*.drill.yaml``).
+
+Start with `spec`, the model of the file, then `runner`.
+"""

@@ -1,1 +1,4 @@
-"""Injects faults into a running cluster, and measures their effect."""
+"""Injects faults into a running cluster, and measures their effect.
+
+Start with `chaos` for faults, and `probes` for measurements.
+"""

@@ -2,6 +2,8 @@
 
 A run that names no cluster and uses no fixture of this plugin only passes through the few hooks of this module.
 `activation.activate` imports everything else and registers the other hooks.
+
+Start with `fixtures` for what tests use, and `session` for the state of a run.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
 """Generates reports. A report is built only from the records of a run.
 
 Importing this package is cheap: the template engine is imported only to render a report.
+
+Start with `model`. `merge` builds it from records, and `html` and `terminal` show it.
 """
 
 from __future__ import annotations

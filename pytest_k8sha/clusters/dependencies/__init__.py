@@ -1,1 +1,4 @@
-"""The dependency map: which workload or route calls which Service or outside address, and how that is known."""
+"""The dependency map: which workload or route calls which Service or outside address, and how that is known.
+
+Start with `graph`.
+"""

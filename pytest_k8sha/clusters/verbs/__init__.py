@@ -1,1 +1,4 @@
-"""The `kubectl` operations that `pytest_k8sha.Cluster` offers to tests."""
+"""The `kubectl` operations that `pytest_k8sha.Cluster` offers to tests.
+
+Start with `verbs`.
+"""

@@ -1,1 +1,4 @@
-"""Notifications to Slack, DingTalk, WeCom, webhooks and e-mail."""
+"""Notifications to Slack, DingTalk, WeCom, webhooks and e-mail.
+
+Start with `delivery`.
+"""

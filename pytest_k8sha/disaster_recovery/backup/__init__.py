@@ -1,1 +1,4 @@
-"""Creates, reads, restores and compares backups."""
+"""Creates, reads, restores and compares backups.
+
+Start with `plan`, the file that says what to restore.
+"""

@@ -1,1 +1,4 @@
-"""The business continuity files: impact analysis, drill calendar and improvements."""
+"""The business continuity files: impact analysis, drill calendar and improvements.
+
+Start with `bia`, the business impact analysis.
+"""

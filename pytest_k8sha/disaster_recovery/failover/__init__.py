@@ -1,1 +1,4 @@
-"""Failover of a service between clusters: the plan, the mechanisms, and the scenarios that test them."""
+"""Failover of a service between clusters: the plan, the mechanisms, and the scenarios that test them.
+
+Start with `plan`.
+"""

@@ -1,1 +1,4 @@
-"""Faults on the calls of one workload, and the search for the faults that fail a test."""
+"""Faults on the calls of one workload, and the search for the faults that fail a test.
+
+Start with `search`.
+"""

@@ -1,1 +1,4 @@
-"""Service meshes: what a system says about its mesh, and the pods with which the shared trials send requests."""
+"""Service meshes: what a system says about its mesh, and the pods with which the shared trials send requests.
+
+Start with `mesh`.
+"""

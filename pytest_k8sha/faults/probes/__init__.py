@@ -4,8 +4,7 @@ Start with `availability`, which sends requests at a fixed rate. A `target` says
 process writes one `sample` for each request, `outage` computes the downtime from the samples, and an `objective`
 limits it.
 
-For data loss, start with `ledger`, which records each write. A `writer` sends the writes to one of the `stores`, and
-`loss` compares the ledger with what the store holds afterwards. `measurement` runs both kinds around one fault.
+`data_loss` measures lost writes. `measurement` runs both kinds around one fault.
 
 A measured time is an `interval`, because the true value lies between two samples. It passes only if both bounds meet
 the objective, and fails only if neither does.

@@ -1,1 +1,4 @@
-"""The dependency map in reports: its drawing, its export, and the sentences about what depends on a workload."""
+"""The dependency map in reports: its drawing, its export, and the sentences about what depends on a workload.
+
+Start with `drawing`.
+"""

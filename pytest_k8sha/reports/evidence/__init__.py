@@ -1,1 +1,4 @@
-"""Evidence for an auditor: a signed archive of a record, its report and its OSCAL documents."""
+"""Evidence for an auditor: a signed archive of a record, its report and its OSCAL documents.
+
+Start with `pack`.
+"""

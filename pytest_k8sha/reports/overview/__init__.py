@@ -1,1 +1,4 @@
-"""The parts of the result of a run in the terminal, which `reports.terminal.Overview` puts together."""
+"""The parts of the result of a run in the terminal, which `reports.terminal.Overview` puts together.
+
+Start with `entries`.
+"""

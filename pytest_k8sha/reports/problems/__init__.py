@@ -1,4 +1,7 @@
-"""Groups the findings of a report into problems, and orders those as a to-do list."""
+"""Groups the findings of a report into problems, and orders those as a to-do list.
+
+Start with `model`, then `grouping`.
+"""
 
 from pytest_k8sha.reports.problems.grouping import problems
 from pytest_k8sha.reports.problems.model import Consequence, Problem, TodoItem

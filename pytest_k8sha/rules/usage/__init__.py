@@ -1,1 +1,4 @@
-"""Judges usage against its limit, with the figures of earlier runs."""
+"""Judges usage against its limit, with the figures of earlier runs.
+
+Start with `figures`.
+"""

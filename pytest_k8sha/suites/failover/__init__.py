@@ -1,1 +1,4 @@
-"""Checks that clusters are consistent, and that a service fails over between them."""
+"""Checks that clusters are consistent, and that a service fails over between them.
+
+Start with `service_failover`.
+"""

@@ -1,1 +1,4 @@
-"""Checks that backups exist and can be restored."""
+"""Checks that backups exist and can be restored.
+
+Start with `manifests`.
+"""

@@ -1,1 +1,4 @@
-"""Applies rendered manifests to a copy of a cluster, and reports the effects."""
+"""Applies rendered manifests to a copy of a cluster, and reports the effects.
+
+Start with `rehearsal`.
+"""

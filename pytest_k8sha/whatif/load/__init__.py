@@ -1,1 +1,4 @@
-"""Moves the measured usage of lost pods to the pods and nodes that remain."""
+"""Moves the measured usage of lost pods to the pods and nodes that remain.
+
+Start with `prediction`.
+"""

@@ -1,1 +1,4 @@
-"""What an upgrade to another minor version of Kubernetes would break."""
+"""What an upgrade to another minor version of Kubernetes would break.
+
+Start with `plan`.
+"""

@@ -1,1 +1,4 @@
-"""The `local` provider: a real control plane as ordinary processes, with KWOK nodes. No Docker, no root."""
+"""The `local` provider: a real control plane as ordinary processes, with KWOK nodes. No Docker, no root.
+
+Start with `provider`.
+"""

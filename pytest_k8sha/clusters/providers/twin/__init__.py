@@ -1,1 +1,4 @@
-"""The `twin` provider: a copy of a cluster on a local control plane."""
+"""The `twin` provider: a copy of a cluster on a local control plane.
+
+Start with `provider`.
+"""

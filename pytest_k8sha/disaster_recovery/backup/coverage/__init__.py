@@ -1,1 +1,4 @@
-"""Which claims the backup tools of a cluster cover, judged without a restore plan."""
+"""Which claims the backup tools of a cluster cover, judged without a restore plan.
+
+Start with `survey`.
+"""

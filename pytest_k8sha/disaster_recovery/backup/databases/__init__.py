@@ -1,1 +1,4 @@
-"""Restores database dumps into scratch servers, and compares them with their source."""
+"""Restores database dumps into scratch servers, and compares them with their source.
+
+Start with `dump_restore`.
+"""

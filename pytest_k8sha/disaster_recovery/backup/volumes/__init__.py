@@ -1,1 +1,4 @@
-"""The files of a volume, before a backup and after its restore."""
+"""The files of a volume, before a backup and after its restore.
+
+Start with `file_digests`.
+"""

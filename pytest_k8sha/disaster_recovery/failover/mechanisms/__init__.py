@@ -1,1 +1,4 @@
-"""Adapters for existing mechanisms that move a service from one cluster to another."""
+"""Adapters for existing mechanisms that move a service from one cluster to another.
+
+Start with `base`.
+"""

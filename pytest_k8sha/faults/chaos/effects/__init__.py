@@ -1,1 +1,4 @@
-"""Measurements that prove whether a fault had its effect."""
+"""Measurements that prove whether a fault had its effect.
+
+Start with `meters`.
+"""

@@ -1,1 +1,4 @@
-"""``k8sha chaos lint``: the offline linter for experiment files. Chaos engines add their rules to it."""
+"""``k8sha chaos lint``: the offline linter for experiment files. Chaos engines add their rules to it.
+
+Start with `linter`.
+"""

@@ -1,1 +1,4 @@
-"""Renders a Helm chart. If helm fails, renders changed copies of the chart to find out whether it is broken."""
+"""Renders a Helm chart. If helm fails, renders changed copies of the chart to find out whether it is broken.
+
+Start with `diagnosis`.
+"""

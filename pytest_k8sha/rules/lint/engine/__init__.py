@@ -1,1 +1,4 @@
-"""Code that all linters share: findings, schema checks, text edits and output formats."""
+"""Code that all linters share: findings, schema checks, text edits and output formats.
+
+Start with `finding`.
+"""

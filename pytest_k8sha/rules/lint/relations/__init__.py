@@ -1,1 +1,4 @@
-"""Checks what the ``relations.yaml`` files declare: references, claims, limits and quorums."""
+"""Checks what the ``relations.yaml`` files declare: references, claims, limits and quorums.
+
+Start with `schema`.
+"""

@@ -1,1 +1,4 @@
-"""Lint rules for the objects that set up a tenant: quotas, NetworkPolicies, roles and custom resources."""
+"""Lint rules for the objects that set up a tenant: quotas, NetworkPolicies, roles and custom resources.
+
+Start with `rules`.
+"""

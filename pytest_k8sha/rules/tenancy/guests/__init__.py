@@ -1,1 +1,4 @@
-"""Tenants that have their own API server: their tenancy model, their credentials, and sessions with them."""
+"""Tenants that have their own API server: their tenancy model, their credentials, and sessions with them.
+
+Start with `model`.
+"""

@@ -15,6 +15,6 @@ policies of add-ons, the service account and the mesh matter too, and parts of a
 `addon_reachability` solves the remaining condition (`witness`). `tenant_connections` reads a cluster and gives the
 answer. Policies that no enforcer understands (`unevaluated`) make it inconclusive where they apply.
 
-**What the network does.** `survey` starts `probe_pods`, `dial` sends packets between them, and `convergence` waits
-until the results are stable. `connectivity_matrix` holds the expected and the observed result of each connection.
+**What the network does.** `probing` sends packets between probe pods. The checks that compare the results with the
+policies are in `suites.tenancy.network_isolation`.
 """

@@ -1,1 +1,4 @@
-"""Rules that predict whether a running workload would start again."""
+"""Rules that predict whether a running workload would start again.
+
+Start with `next_pods`.
+"""

@@ -1,1 +1,4 @@
-"""The rules of ``k8sha chaos lint`` for Chaos Mesh manifests."""
+"""The rules of ``k8sha chaos lint`` for Chaos Mesh manifests.
+
+Start with `objects`.
+"""

@@ -1,1 +1,4 @@
-"""Installs, upgrades, rolls back and uninstalls real releases with the user's Helm."""
+"""Installs, upgrades, rolls back and uninstalls real releases with the user's Helm.
+
+Start with `release`.
+"""

@@ -1,1 +1,4 @@
-"""Finds out why a real container is not ready. Nothing here is imported for simulated nodes."""
+"""Finds out why a real container is not ready. Nothing here is imported for simulated nodes.
+
+Start with `inspector`.
+"""
