@@ -4,6 +4,7 @@ NAMES = {
     "core.model": {"Finding": "core.finding:Finding"},
     "core.plan_file": {"mistakes_of": "core.yaml_io.models:errors_of"},
     "core.runtime.processes": {"go_first": "raise_priority", "naming": "processes_by_path"},
+    "core.safety.secret_masks": {"Obj": "core.kubernetes.objects:Object"},
     "core.yaml_io": {"dumped": "dump_round_trip"},
     "core.yaml_io.tree": {
         "MAX_DEPTH": "core.limits:DEPTH",
@@ -91,7 +92,10 @@ NAMES = {
         "example": "systems.haproxy.subcommands:example",
         "gate": "systems.haproxy.subcommands:gate",
     },
-    "cli.project.first_test": {"LONGEST": "MAX_INLINE"},
+    "cli.project.first_test": {
+        "Manifest": "core.kubernetes.objects:Object",
+        "LONGEST": "MAX_INLINE",
+    },
     "cli.production.history": {"LISTED": "_compat.constants:HISTORY_LISTED"},
     "cli.checks.run": {
         "WIDTH": "cli.checks.run_outcome:WIDTH",
@@ -133,13 +137,17 @@ NAMES = {
         "FIRST_LOOK": "FIRST_POLL_INTERVAL",
         "PATIENCE": "RESPONSE_GRACE",
     },
+    "cli.project.repository": {"Manifest": "core.kubernetes.objects:Object"},
     "clusters.capabilities": {"PATIENCE": "RETRY_TIMEOUT"},
     "clusters.verbs.port_forward": {"PATIENCE": "CONNECT_TIMEOUT"},
     "clusters.verbs.pods": {
         "condition": "core.kubernetes.conditions:condition",
         "is_ready": "core.kubernetes.pod_status:is_serving",
     },
-    "clusters.verbs.sources": {"INSTALLED": "systems.helm.charts:INSTALLED"},
+    "clusters.verbs.sources": {
+        "Manifest": "core.kubernetes.objects:Object",
+        "INSTALLED": "systems.helm.charts:INSTALLED",
+    },
     "disaster_recovery.continuity.documents": {
         "Field": "core.yaml_io.documents:Field",
         "Model": "core.yaml_io.models:Model",
@@ -272,6 +280,7 @@ NAMES = {
         "ELECTION": "_compat.constants:ELECTION",
         "JITTER": "_compat.constants:JITTER",
     },
+    "systems.helm.charts": {"Manifest": "core.kubernetes.objects:Object"},
     "systems.istio.mesh_objects": {
         "NO_FAILOVER": "systems.istio.destinations:NO_FAILOVER",
         "TEST_TRAFFIC": "systems.istio.routes:TEST_TRAFFIC",
@@ -910,13 +919,15 @@ NAMES = {
         "offered": "served_pairs",
     },
     "rules.tenancy.failure_state.container_logs": {
+        "Obj": "core.kubernetes.objects:Object",
         "BYTES": "MAX_LOG_BYTES",
         "CONTAINERS": "MAX_CONTAINERS",
         "LINES": "TAIL_LINES",
         "SIMULATED": "_compat.constants:SIMULATED",
     },
     "rules.tenancy.failure_state.diagnostics": {
-        "OBJECTS": "rules.tenancy.failure_state.object_reader:OBJECTS"
+        "Obj": "core.kubernetes.objects:Object",
+        "OBJECTS": "rules.tenancy.failure_state.object_reader:OBJECTS",
     },
     "rules.tenancy.escape_pods": {
         "PATIENCE": "REQUEST_TIMEOUT",
@@ -931,6 +942,7 @@ NAMES = {
         "SUBJECTS": "MAX_FINDINGS",
         "spell": "format_rule",
     },
+    "rules.tenancy.failure_state.object_summary": {"Obj": "core.kubernetes.objects:Object"},
     "rules.tenancy.impersonation": {
         "PATIENCE": "RETRY_TIMEOUT",
         "REVIEW": "rules.tenancy.credentials:REVIEW",

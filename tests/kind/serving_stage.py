@@ -415,10 +415,10 @@ GOOD = ("serving", "stateful-set", "sessions", "scaling", "ingress", "admission"
 """The set-ups that are as they should be."""
 
 SETUPS = {
-    "AVL-STS-002": f"{SHOP}-names",
+    "AVL-STS-002": f"{SHOP}-stateful-set",
     "AVL-SRV-006": f"{SHOP}-sessions",
     "AVL-VOL-001": "standard",
-    "AVL-VOL-002": f"{SHOP}-names",
+    "AVL-VOL-002": f"{SHOP}-stateful-set",
     "AVL-ING-001": f"{SHOP}-ingress",
     "AVL-WBH-002": f"{SHOP}-admission",
     "AVL-HPA-002": f"{SHOP}-scaling",

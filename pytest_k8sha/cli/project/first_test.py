@@ -5,14 +5,11 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from pytest_k8sha.cli.project.repository import workloads
 from pytest_k8sha.clusters.kube.normalize import built_in
-from pytest_k8sha.core.kubernetes.objects import labels_of
+from pytest_k8sha.core.kubernetes.objects import Object, labels_of
 from pytest_k8sha.core.kubernetes.selectors import covers
-
-Manifest = dict[str, Any]
 
 MAX_INLINE = 100
 """The maximum length of a list that is written on one line."""
@@ -29,7 +26,7 @@ class Request:
     namespace: str
 
 
-def compose(sources: Sequence[str], objects: list[Manifest], tags: Mapping[str, str]) -> str:
+def compose(sources: Sequence[str], objects: list[Object], tags: Mapping[str, str]) -> str:
     """Returns the source of a test module. ``sources`` are the paths to apply, relative to that module. ``tags`` maps
     image names in the manifests to the images that are built locally."""
     requests = list(_requests(objects))
@@ -94,7 +91,7 @@ def _namespace_argument(namespace: str) -> str:
     return f", namespace={_literal(namespace)}" if namespace else ""
 
 
-def _applied(sources: Sequence[str], objects: list[Manifest]) -> str:
+def _applied(sources: Sequence[str], objects: list[Object]) -> str:
     """Returns the sources, preceded by the namespaces that their objects need and a new cluster lacks."""
     declared = {
         manifest["metadata"]["name"] for manifest in objects if built_in(manifest) == "Namespace"
@@ -116,7 +113,7 @@ def _applied(sources: Sequence[str], objects: list[Manifest]) -> str:
     return f"[\n{rows}    ]"
 
 
-def _requests(objects: list[Manifest]) -> Iterator[Request]:
+def _requests(objects: list[Object]) -> Iterator[Request]:
     """Yields a request for each workload with a plain HTTP probe. Skips probes with headers, which may be required."""
     for manifest in workloads(objects):
         template = (manifest.get("spec") or {}).get("template") or manifest  # a Pod has none
@@ -130,7 +127,7 @@ def _requests(objects: list[Manifest]) -> Iterator[Request]:
             yield _request(objects, manifest, template, container, get)
 
 
-def _first_http_probe(template: Manifest) -> tuple[Manifest, Manifest] | None:
+def _first_http_probe(template: Object) -> tuple[Object, Object] | None:
     """Returns the first container that has an HTTP probe, and the ``httpGet`` of that probe."""
     spec = template.get("spec") or {}
     for container in spec.get("containers") or []:
@@ -142,11 +139,11 @@ def _first_http_probe(template: Manifest) -> tuple[Manifest, Manifest] | None:
 
 
 def _request(
-    objects: list[Manifest],
-    manifest: Manifest,
-    template: Manifest,
-    container: Manifest,
-    get: Manifest,
+    objects: list[Object],
+    manifest: Object,
+    template: Object,
+    container: Object,
+    get: Object,
 ) -> Request:
     """Returns a request through a Service that routes to the probed port, else to the workload itself."""
     meta = manifest["metadata"]

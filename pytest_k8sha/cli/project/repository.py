@@ -14,13 +14,12 @@ from pytest_k8sha.clusters.verbs import images
 from pytest_k8sha.clusters.verbs.sources import CHART, KUSTOMIZATIONS, read
 from pytest_k8sha.core import limits
 from pytest_k8sha.core.errors import FileProblem, FileProblems, UsageError
-from pytest_k8sha.core.kubernetes.objects import group_of
+from pytest_k8sha.core.kubernetes.objects import Object, group_of
 from pytest_k8sha.core.model import ObjectRef
 
-Manifest = dict[str, Any]
 Paths = tuple[Path, ...]
 """Paths that are applied together."""
-_Contents = dict[Path, list[Manifest]]
+_Contents = dict[Path, list[Object]]
 """The objects in each YAML file. A file with anything else has none."""
 
 WORKLOADS = ("Deployment", "StatefulSet", "DaemonSet", "Job", "Pod")
@@ -97,11 +96,11 @@ class Repository:
     def is_chart(self, source: Paths) -> bool:
         return any((self.root / path / CHART).is_file() for path in source)
 
-    def objects(self, source: Paths) -> list[Manifest]:
+    def objects(self, source: Paths) -> list[Object]:
         """Returns the objects of a source. Raises `FileProblems`, and the errors of kustomize and helm."""
         return read(source, folders=[self.root], namespace=lambda: "default")
 
-    def builds(self, objects: list[Manifest]) -> dict[str, Path]:
+    def builds(self, objects: list[Object]) -> dict[str, Path]:
         """Maps the images that the repository builds (without tags) to their Dockerfile folders.
 
         An image counts if it has a folder's name. With a single Dockerfile, the only image also counts if its container
@@ -125,7 +124,7 @@ class Repository:
                     built[name] = folder
         return built
 
-    def always_pulled(self, objects: list[Manifest], built: Collection[str]) -> list[str]:
+    def always_pulled(self, objects: list[Object], built: Collection[str]) -> list[str]:
         """Returns the locally built images that a container uses with ``imagePullPolicy: Always``."""
         always = set()
         for container in _containers(objects):
@@ -138,12 +137,12 @@ def is_searched(folder_name: str) -> bool:
     return folder_name not in SKIPPED and not folder_name.startswith(".")
 
 
-def _containers(objects: list[Manifest]) -> Iterator[Mapping[str, Any]]:
+def _containers(objects: list[Object]) -> Iterator[Mapping[str, Any]]:
     for manifest in objects:
         yield from images.containers(manifest.get("spec"))
 
 
-def workloads(objects: list[Manifest]) -> list[Manifest]:
+def workloads(objects: list[Object]) -> list[Object]:
     """Returns the workloads that a test can wait for by name."""
     return [
         manifest
@@ -210,7 +209,7 @@ def _has_duplicates(files: Iterable[Path], contents: _Contents) -> bool:
     return len(set(objects)) < len(objects)
 
 
-def _manifests(file: Path) -> list[Manifest]:
+def _manifests(file: Path) -> list[Object]:
     """Returns the objects of a file, or none if it holds anything else, such as another tool's configuration."""
     try:
         objects = manifests.load([file]) if b"apiVersion" in limits.read_bytes(file) else []

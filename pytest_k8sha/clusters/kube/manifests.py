@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import integer_fields
 from pytest_k8sha.core.errors import FileProblem, FileProblems
+from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.runtime import garbage_collection
 from pytest_k8sha.core.yaml_io import SUFFIXES
 from pytest_k8sha.core.yaml_io import documents as yaml_documents
@@ -21,7 +22,8 @@ from pytest_k8sha.core.yaml_io.encoding import undecodable as undecodable
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.values import Lines
 
-Manifest = dict[str, Any]
+Manifest = Object
+"""An object as a file declares it, without the defaults and the status that the API server adds."""
 
 ORDER = (
     "CustomResourceDefinition",

@@ -16,11 +16,11 @@ from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.discovery import Requests
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
 
 Source = Mapping[str, Any] | str | Path
-Manifest = dict[str, Any]
 
 KUSTOMIZATIONS = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 CHART = "Chart.yaml"
@@ -44,7 +44,7 @@ def read(
     values: Mapping[str, Any] | None = None,
     client: Requests | None = None,
     check_arguments: bool = False,
-) -> list[Manifest]:
+) -> list[Object]:
     """Returns the objects of all sources in dependency order, or in the given order if all are dictionaries.
 
     A relative path is searched for in ``folders``, in order. ``values`` replace ``${name}`` in files and are the values
@@ -101,7 +101,7 @@ def _texts(values: Mapping[str, Any] | None) -> dict[str, str]:
     return {name: str(value) for name, value in (values or {}).items()}
 
 
-def _kustomization(path: Path, values: Mapping[str, str]) -> list[Manifest]:
+def _kustomization(path: Path, values: Mapping[str, str]) -> list[Object]:
     candidates = [
         commands.argv("kustomize build {}", path),
         commands.argv("kubectl kustomize {}", path),

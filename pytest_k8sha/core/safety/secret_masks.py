@@ -5,17 +5,18 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.safety.redact import Redactor
 from pytest_k8sha.core.safety.secret_values import values_in
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 LONGEST = 8192
 """The maximum length of a masked value; a longer one, such as a release of a deployment tool, is not a credential."""
 
 _NAME = re.compile(r"pass|secret|token|credential|auth|key|private|dsn|connection", re.IGNORECASE)
-
-Obj = dict[str, Any]
 
 
 class Masks:
@@ -24,7 +25,9 @@ class Masks:
     def __init__(self) -> None:
         self._redactor = Redactor()
 
-    def learn(self, secrets: Iterable[Obj], maps: Iterable[Obj], pods: Iterable[Obj]) -> None:
+    def learn(
+        self, secrets: Iterable[Object], maps: Iterable[Object], pods: Iterable[Object]
+    ) -> None:
         """Registers the confidential values in the objects of a namespace."""
         decoded = (raw.decode("utf-8", "replace") for _, raw in values_in(list(secrets)))
         for value in (*decoded, *_of_others(maps, pods)):
@@ -35,7 +38,7 @@ class Masks:
         return self._redactor.text(value)
 
 
-def _of_others(maps: Iterable[Obj], pods: Iterable[Obj]) -> Iterator[str]:
+def _of_others(maps: Iterable[Object], pods: Iterable[Object]) -> Iterator[str]:
     """Yields the confidential values of ConfigMaps and pods."""
     for obj in (*maps, *pods):
         data = obj.get("data") or {}
@@ -52,12 +55,12 @@ def _of_others(maps: Iterable[Obj], pods: Iterable[Obj]) -> Iterator[str]:
                 yield str(value)
 
 
-def _containers(spec: Obj) -> Iterator[Obj]:
+def _containers(spec: Object) -> Iterator[Object]:
     for group in ("initContainers", "containers", "ephemeralContainers"):
         yield from spec.get(group) or []
 
 
-def _arguments(container: Obj) -> Iterator[str]:
+def _arguments(container: Object) -> Iterator[str]:
     """The words of a container's arguments, probes and hooks that have a digit or a capital. Events quote probes."""
     probes = [value for key, value in container.items() if key.endswith("Probe")]
     hooks = (container.get("lifecycle") or {}).values()
@@ -72,7 +75,7 @@ def _arguments(container: Obj) -> Iterator[str]:
     return (token for token in tokens if re.search(r"[\dA-Z]", token) and token[0] not in "/$")
 
 
-def _handler_texts(handler: Obj) -> list[Any]:
+def _handler_texts(handler: Object) -> list[Any]:
     """Returns the arguments of the command of a container, probe or hook, and the headers and query of its request."""
     command = (handler.get("exec") or handler).get("command") or []
     request = handler.get("httpGet") or {}

@@ -20,10 +20,10 @@ from pytest_k8sha.extension import DeploymentTool, Lazy, PackageFormat, annotati
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.discovery import Requests
     from pytest_k8sha.core.fix import Change
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
 
-Manifest = dict[str, Any]
 
 INSTALLED = frozenset({"crd-install", "pre-install", "post-install"})
 """The Helm hooks that run during an installation. Upgrade, delete and test hooks are omitted."""
@@ -43,9 +43,9 @@ def render(
     values: Mapping[str, Any],
     *,
     client: Requests | None,
-    applied_with: Iterable[Manifest] = (),
+    applied_with: Iterable[Object] = (),
     release: str = "",
-) -> list[Manifest]:
+) -> list[Object]:
     """The objects that an installation of the chart creates.
 
     ``.Capabilities`` has the APIs of the cluster, and those of the CustomResourceDefinitions in the chart and in
@@ -55,7 +55,7 @@ def render(
     apis |= _defined_apis(applied_with)
     release = release or _release_name(path)
 
-    def template(available: set[str]) -> list[Manifest]:
+    def template(available: set[str]) -> list[Object]:
         flags = commands.options(
             kube_version=version, namespace=namespace, api_versions=sorted(available)
         )
@@ -107,7 +107,7 @@ def _capabilities(client: Requests) -> tuple[str, set[str]]:
     return client.get("/version")["gitVersion"], apis
 
 
-def _defined_apis(objects: Iterable[Manifest]) -> set[str]:
+def _defined_apis(objects: Iterable[Object]) -> set[str]:
     """Returns the APIs that the CRDs among these objects serve, as ``GROUP/VERSION`` and ``GROUP/VERSION/KIND``."""
     apis = set()
     for spec in (
@@ -131,7 +131,7 @@ def _release_name(path: Path) -> str:
     return name[:_LONGEST_RELEASE].strip("-")
 
 
-def _is_installed(manifest: Manifest) -> bool:
+def _is_installed(manifest: Object) -> bool:
     hooks = (manifest["metadata"].get("annotations") or {}).get("helm.sh/hook", "")
     return not hooks or bool(INSTALLED & {hook.strip() for hook in hooks.split(",")})
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.simulated_nodes import is_simulated
 from pytest_k8sha.core.errors import K8shaError
-from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.objects import Object, name_of
 from pytest_k8sha.rules.tenancy.failure_state import object_summary
 
 if TYPE_CHECKING:
@@ -19,10 +19,8 @@ TAIL_LINES = 20
 MAX_LOG_BYTES = 8192
 """The maximum size of one log. A truncated line is dropped, because a partial secret cannot be redacted."""
 
-Obj = dict[str, Any]
 
-
-def tell(reader: Reader, namespace: str, pods: list[Obj], first: Collection[str] = ()) -> None:
+def tell(reader: Reader, namespace: str, pods: list[Object], first: Collection[str] = ()) -> None:
     """Adds the logs of a namespace to the reader's lines, starting with the pods that ``first`` names."""
     section = f"logs of {namespace}"
     simulated = _simulated(reader, pods) if pods else set()
@@ -67,7 +65,7 @@ def whole_lines(text: Any) -> str:
     return log.rpartition("\n")[0]
 
 
-def _simulated(reader: Reader, pods: list[Obj]) -> set[str]:
+def _simulated(reader: Reader, pods: list[Object]) -> set[str]:
     """Returns the names of the nodes whose pods have no logs. The empty name stands for no node."""
     nodes = reader.list("nodes", "/api/v1/nodes") or []
     simulated = {name_of(node) for node in nodes if is_simulated(node)} | {""}
@@ -77,7 +75,7 @@ def _simulated(reader: Reader, pods: list[Obj]) -> set[str]:
     return simulated
 
 
-def _containers(pods: list[Obj]) -> Iterator[tuple[Obj, str, bool]]:
+def _containers(pods: list[Object]) -> Iterator[tuple[Object, str, bool]]:
     """Lists pod, container, and whether to read the previous container's log. The least healthy come first."""
     for pod in sorted(pods, key=lambda pod: not object_summary.pod(pod)[1]):
         for group in ("initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses"):

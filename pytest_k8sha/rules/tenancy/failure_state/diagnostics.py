@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError
@@ -23,6 +23,7 @@ from pytest_k8sha.rules.tenancy.permissions import grants
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.tenancy.tenant import Persona
 
 LIMIT = 64 * 1024
@@ -44,8 +45,6 @@ FORWARDED_PODS = 2
 """The maximum number of pods whose logs come first because a port was forwarded to them."""
 FORWARDED_LINES = 10
 """The maximum number of log lines in `Diagnosis.with_log` for each container of such a pod."""
-
-Obj = dict[str, Any]
 
 
 @dataclass
@@ -196,7 +195,7 @@ class _Job(NamedTuple):
 
 
 def _read_namespace(reader: Reader, name: str, forwarded: Sequence[tuple[str, str]]) -> None:
-    listed: dict[str, list[Obj] | None] = {}
+    listed: dict[str, list[Object] | None] = {}
     reader.at = f"namespace {name}"
     try:
         line, notable = object_summary.namespace(reader.get(f"/api/v1/namespaces/{name}"))

@@ -7,21 +7,18 @@ Each function is named after a kind. It returns the line, and whether the object
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import Any
 
-from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
+from pytest_k8sha.core.kubernetes.objects import Object, labels_of, name_of
 from pytest_k8sha.core.kubernetes.pod_status import container_statuses, restart_count
 
-Obj = dict[str, Any]
 
-
-def _messages(status: Obj, value: str) -> list[str]:
+def _messages(status: Object, value: str) -> list[str]:
     """Returns the messages of the conditions whose ``status`` has this value."""
     conditions = status.get("conditions") or []
     return [each.get("message", "") for each in conditions if each.get("status") == value]
 
 
-def namespace(obj: Obj) -> tuple[str, bool]:
+def namespace(obj: Object) -> tuple[str, bool]:
     status = obj.get("status") or {}
     phase = status.get("phase", "?")
     labels = " ".join(f"{key}={value}" for key, value in sorted(labels_of(obj).items()))
@@ -34,7 +31,7 @@ def namespace(obj: Obj) -> tuple[str, bool]:
     return line, phase != "Active"
 
 
-def pod(obj: Obj) -> tuple[str, bool]:
+def pod(obj: Object) -> tuple[str, bool]:
     spec = obj.get("spec", {})
     status = obj.get("status", {})
     images = ", ".join(container.get("image", "") for container in spec.get("containers") or [])
@@ -56,7 +53,7 @@ def pod(obj: Obj) -> tuple[str, bool]:
     return line, not healthy
 
 
-def _container_reasons(obj: Obj) -> Iterator[str]:
+def _container_reasons(obj: Object) -> Iterator[str]:
     """Yields why containers are waiting or have terminated."""
     for container in container_statuses(obj):
         for state in (container.get("state") or {}).values():
@@ -64,11 +61,11 @@ def _container_reasons(obj: Obj) -> Iterator[str]:
                 yield f"{container['name']} {state['reason']} {state.get('message', '')}"
 
 
-def restarts(obj: Obj) -> int:
+def restarts(obj: Object) -> int:
     return restart_count(obj)
 
 
-def event(obj: Obj) -> tuple[str, bool]:
+def event(obj: Object) -> tuple[str, bool]:
     involved = obj.get("involvedObject") or obj.get("regarding") or {}
     text = obj.get("message") or obj.get("note") or ""
     count = obj.get("count") or (obj.get("series") or {}).get("count") or 1
@@ -76,7 +73,7 @@ def event(obj: Obj) -> tuple[str, bool]:
     return line, obj.get("type") != "Normal"
 
 
-def quota(obj: Obj) -> tuple[str, bool]:
+def quota(obj: Object) -> tuple[str, bool]:
     hard = obj.get("status", {}).get("hard") or {}
     used = obj.get("status", {}).get("used") or {}
     amounts = [
@@ -85,7 +82,7 @@ def quota(obj: Obj) -> tuple[str, bool]:
     return f"{name_of(obj)}: {', '.join(amounts)}", False
 
 
-def limits(obj: Obj) -> tuple[str, bool]:
+def limits(obj: Object) -> tuple[str, bool]:
     parts = []
     for limit in obj.get("spec", {}).get("limits") or []:
         fields = " ".join(f"{key}={value}" for key, value in limit.items() if key != "type")
@@ -93,7 +90,7 @@ def limits(obj: Obj) -> tuple[str, bool]:
     return f"{name_of(obj)}: {'; '.join(parts)}", False
 
 
-def policy(obj: Obj) -> tuple[str, bool]:
+def policy(obj: Object) -> tuple[str, bool]:
     spec = obj.get("spec", {})
     counts = f"{len(spec.get('ingress') or [])} ingress rules, {len(spec.get('egress') or [])} egress rules"
     return (
@@ -102,7 +99,7 @@ def policy(obj: Obj) -> tuple[str, bool]:
     )
 
 
-def role(obj: Obj) -> tuple[str, bool]:
+def role(obj: Object) -> tuple[str, bool]:
     rules = [
         f"{','.join(rule.get('verbs') or [])} on {','.join(rule.get('resources') or rule.get('nonResourceURLs') or [])}"
         for rule in obj.get("rules") or []
@@ -110,7 +107,7 @@ def role(obj: Obj) -> tuple[str, bool]:
     return f"{name_of(obj)}: {'; '.join(rules)}", False
 
 
-def binding(obj: Obj) -> tuple[str, bool]:
+def binding(obj: Object) -> tuple[str, bool]:
     ref = obj.get("roleRef", {})
     subjects = [f"{s.get('kind')} {s.get('name')}" for s in obj.get("subjects") or []]
     return (
@@ -119,20 +116,20 @@ def binding(obj: Obj) -> tuple[str, bool]:
     )
 
 
-def service(obj: Obj) -> tuple[str, bool]:
+def service(obj: Object) -> tuple[str, bool]:
     spec = obj.get("spec", {})
     ports = [f"{p.get('port')}/{p.get('protocol')}" for p in spec.get("ports") or []]
     address = f"{spec.get('type')} {spec.get('clusterIP')} {', '.join(ports)}"
     return f"{name_of(obj)}: {address} → {spec.get('selector')}", False
 
 
-def endpoints(obj: Obj) -> tuple[str, bool]:
+def endpoints(obj: Object) -> tuple[str, bool]:
     ends = obj.get("endpoints") or []
     ready = [e for e in ends if (e.get("conditions") or {}).get("ready")]
     return f"{name_of(obj)}: {len(ready)} of {len(ends)} endpoints ready", len(ready) < len(ends)
 
 
-def claim(obj: Obj) -> tuple[str, bool]:
+def claim(obj: Object) -> tuple[str, bool]:
     phase = obj.get("status", {}).get("phase")
     return (
         f"{name_of(obj)}: {phase}, class {obj.get('spec', {}).get('storageClassName')}",
@@ -140,14 +137,14 @@ def claim(obj: Obj) -> tuple[str, bool]:
     )
 
 
-def keys(obj: Obj) -> tuple[str, bool]:
+def keys(obj: Object) -> tuple[str, bool]:
     """Summarizes a ConfigMap or a Secret by the names of its keys."""
     names = [*(obj.get("data") or {}), *(obj.get("binaryData") or {})]
     type_prefix = f"{obj['type']}, " if obj.get("type") else ""
     return f"{name_of(obj)}: {type_prefix}keys {', '.join(names) or 'none'}", False
 
 
-def node(obj: Obj) -> tuple[str, bool]:
+def node(obj: Object) -> tuple[str, bool]:
     conditions = {c["type"]: c.get("status") for c in obj.get("status", {}).get("conditions") or []}
     labels = labels_of(obj)
     taints = [f"{t.get('key')}:{t.get('effect')}" for t in obj.get("spec", {}).get("taints") or []]
@@ -157,7 +154,7 @@ def node(obj: Obj) -> tuple[str, bool]:
     return line + (f", taints {', '.join(taints)}" if taints else ""), ready != "True"
 
 
-NAMESPACED: tuple[tuple[str, str, Callable[[Obj], tuple[str, bool]]], ...] = (
+NAMESPACED: tuple[tuple[str, str, Callable[[Object], tuple[str, bool]]], ...] = (
     ("pods", "/api/v1/namespaces/{}/pods", pod),
     ("events", "/api/v1/namespaces/{}/events", event),
     ("quotas", "/api/v1/namespaces/{}/resourcequotas", quota),
@@ -174,7 +171,7 @@ NAMESPACED: tuple[tuple[str, str, Callable[[Obj], tuple[str, bool]]], ...] = (
 """The section, list path and formatter of each kind. Every cluster serves them, so no discovery is needed."""
 
 
-def without_messages(obj: Obj) -> Obj:
+def without_messages(obj: Object) -> Object:
     """Returns a pod or event without the messages from its containers. Other objects are unchanged."""
     if "involvedObject" in obj or "regarding" in obj:
         return {**obj, "message": "", "note": ""}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction
@@ -12,6 +12,7 @@ from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView
     from pytest_k8sha.rules.tenancy.network.enforcers import Enforcer
     from pytest_k8sha.rules.workloads.model import Inventory
@@ -19,8 +20,6 @@ if TYPE_CHECKING:
         FlowRelay,
         NetworkComponent,
     )
-
-    Object = Mapping[str, Any]
 
 
 @dataclass(frozen=True)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import RequestError
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
@@ -24,8 +24,7 @@ from pytest_k8sha.rules.tenancy.network.policy import Selector
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-
-    Object = Mapping[str, Any]
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 @dataclass

@@ -5,17 +5,16 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Hashable, Iterable, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.tenancy.network.conditions import Comparison, Condition, Unknown, Variable
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.tenancy.network.kubernetes_steps import KubernetesPolicies
     from pytest_k8sha.rules.tenancy.network.policy import Direction
     from pytest_k8sha.rules.tenancy.network.reachability import Workload
     from pytest_k8sha.rules.tenancy.network.steps import Steps
-
-    Object = Mapping[str, Any]
 
 MALFORMED = (ValueError, TypeError, KeyError, AttributeError)
 """What reading an object raises if a field has an unexpected type or value."""

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import ApiError, RequestError
 from pytest_k8sha.core.kubernetes.objects import name_of
@@ -15,9 +15,8 @@ from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction, Sel
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.discovery import Kind
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.tenancy.network.endpoints import Namespace
-
-    Object = Mapping[str, Any]
 
 SHOWN = 4
 

@@ -5,10 +5,10 @@ The permissions are evaluated, not the names of roles and bindings: a default bi
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import product
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.kubernetes.selectors import selects
@@ -27,7 +27,7 @@ from pytest_k8sha.rules.tenancy.permissions.rbac_rules import (
 )
 
 if TYPE_CHECKING:
-    Object = Mapping[str, Any]
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 ANONYMOUS_SUBJECTS = (f"User {ANONYMOUS}", f"Group {UNAUTHENTICATED}")
 ALL_ACCOUNTS = "Group system:serviceaccounts"

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.errors import K8shaError
@@ -37,10 +37,9 @@ from pytest_k8sha.suites.tenancy.fixes import pod_specs
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.tenant import Tenant
-
-    Object = Mapping[str, Any]
 
 FORBIDDEN = {
     "resourcequotas": frozenset(VERBS) - READING,

@@ -7,7 +7,7 @@ counts as compliant (https://kubernetes.io/docs/concepts/security/pod-security-s
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core import commands
@@ -18,8 +18,7 @@ from pytest_k8sha.suites.tenancy.fixes import creators, pod_specs
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-
-    Object = Mapping[str, Any]
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 PREFIX = "pod-security.kubernetes.io/"
 CAPABILITIES = frozenset(
