@@ -1,6 +1,7 @@
-"""Generates the two indexes that let commands start without importing every check.
+"""Generates the indexes that let commands start without importing every check.
 
 - pytest_k8sha/rules/check_index.json has the declaration of each check.
+- pytest_k8sha/rules/node_index.json has the node id of each check.
 - pytest_k8sha/cli/catalog_index.json has the file and the mutants of each check, and the lint rules.
 
 ``ci/docs`` calls it; ``python -m ci.generators.check_index`` writes only these files. With ``--check FILE_NAME`` it
@@ -20,8 +21,8 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.cli import catalog
 from pytest_k8sha.rules import check_index, index_freshness
-from pytest_k8sha.rules.catalogue import ID_PATTERN, spec_of
-from pytest_k8sha.rules.system_checks import built_in_nodes
+from pytest_k8sha.rules.catalogue import ID_PATTERN, Catalogue, spec_of
+from pytest_k8sha.rules.system_checks import INDEX_FILE, NODE_INDEX
 
 if TYPE_CHECKING:
     from types import ModuleType
@@ -34,7 +35,7 @@ def generate(package: Path = ROOT / "pytest_k8sha", suites: Path = ROOT / "suite
     _allow_outdated_indexes()
 
     declared = _declared_checks(package)
-    listed = built_in_nodes([suites]).keys()
+    listed = _nodes(suites).keys()
     missing = ", ".join(sorted(listed - declared.keys()))
     if missing:
         raise SystemExit(f"{suites} lists checks that no module of {package} declares: {missing}")
@@ -42,6 +43,19 @@ def generate(package: Path = ROOT / "pytest_k8sha", suites: Path = ROOT / "suite
     entries = [_entry(*declared[check_id]) for check_id in sorted(listed)]
     lines = [json.dumps(entry, ensure_ascii=False) for entry in entries]
     return "[\n" + ",\n".join(lines) + "\n]\n"
+
+
+def generate_nodes() -> str:
+    """Returns the text of node_index.json."""
+    _allow_outdated_indexes()
+    return json.dumps(_nodes(ROOT / "suites"), indent=0) + "\n"
+
+
+def _nodes(suites: Path) -> dict[str, str]:
+    """Returns the node id of each built-in check, relative to ``suites``."""
+    files = [path for path in suites.rglob("test_*.py") if path.name != INDEX_FILE]
+    nodes = Catalogue.of(sorted(files)).nodes
+    return {check_id: node.removeprefix(f"{suites}/") for check_id, node in nodes.items()}
 
 
 def _allow_outdated_indexes() -> None:
@@ -123,7 +137,11 @@ def generate_catalog() -> str:
 
 
 def main(arguments: list[str]) -> int:
-    generators = {check_index.PATH: generate, catalog.INDEX: generate_catalog}
+    generators = {
+        NODE_INDEX: generate_nodes,
+        check_index.PATH: generate,
+        catalog.INDEX: generate_catalog,
+    }
     if not arguments:
         for path, generator in generators.items():
             path.write_text(generator(), "utf-8")
@@ -133,6 +151,8 @@ def main(arguments: list[str]) -> int:
     for path, generator in generators.items():
         if arguments == ["--check", path.name]:
             is_current = path.read_text("utf-8") == generator()
+            if is_current and path == check_index.PATH:
+                is_current = NODE_INDEX.read_text("utf-8") == generate_nodes()
             return 0 if is_current else index_freshness.STALE
 
     raise SystemExit(__doc__)

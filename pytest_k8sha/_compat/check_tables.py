@@ -1,8 +1,11 @@
 """The tables of earlier releases, derived from the declarations of the checks."""
 
+from pathlib import Path
+
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.rules import catalogue, permissions
 from pytest_k8sha.rules.check_index import bundled_checks
+from pytest_k8sha.rules.system_checks import built_in_nodes
 
 READS = tuple(
     (group, " ".join(resources), suite)
@@ -16,10 +19,10 @@ def _lint_rules(suite: str) -> dict[str, dict[str, object]]:
     rules = {spec.id: spec.on_manifests for spec in bundled_checks().values() if spec.on_manifests}
 
     by_file: dict[str, dict[str, object]] = {}
-    for path in bundled("suites", suite).glob("*.py"):
-        for check_id in catalogue.ID_PATTERN.findall(path.read_text()):
-            if check_id in rules:
-                by_file.setdefault(path.name, {})[check_id] = rules[check_id]
+    for check_id, node in built_in_nodes([bundled("suites", suite)]).items():
+        if check_id in rules:
+            file = node.rpartition("::")[0]
+            by_file.setdefault(Path(file).name, {})[check_id] = rules[check_id]
     return by_file
 
 

@@ -25,6 +25,7 @@ NAMES = {
         "VeleroPlan": "systems.velero.restore_plan_sections:VeleroPlan",
         "duration": "core.plan_file:duration",
     },
+    "rules.check_index": {"bundled_test": "_compat.bundled_test:bundled_test"},
     "faults.chaos.abort": {
         "ByHand": "ManualAbort",
         "LATE": "MAX_SAMPLE_DELAY",

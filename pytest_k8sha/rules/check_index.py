@@ -7,23 +7,18 @@ In a checkout, `index_freshness` refuses an index that is out of date.
 from __future__ import annotations
 
 import json
-import sys
-from collections.abc import Callable, Container, Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from functools import cache, partial
 from importlib import import_module
-from inspect import Parameter, Signature
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
-from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Impact, Severity
 from pytest_k8sha.rules import index_freshness
-from pytest_k8sha.rules.catalogue import ATTRIBUTE, Cause, CheckSpec, spec_of
+from pytest_k8sha.rules.catalogue import Cause, CheckSpec, spec_of
 from pytest_k8sha.rules.system_checks import third_party_checks
 
 if TYPE_CHECKING:
-    from types import FrameType
-
     from pytest_k8sha.core.finding import Finding
 
 PATH = Path(__file__).with_suffix(".json")
@@ -88,44 +83,6 @@ def _spec_from(entry: dict[str, Any]) -> CheckSpec:
         fields["on_manifests"] = partial(_run_on_manifests, entry["on_manifests"])
 
     return CheckSpec(**fields)
-
-
-def bundled_test(check_id: str) -> Callable[..., Any]:
-    """Adds a bundled check to the calling test file: ``test_name = bundled_test("TEN-ACC-001")``.
-
-    Returns a stand-in that imports the check only if it is evaluated. Importing all checks to collect them would take
-    seconds, even in a run that selects one.
-    """
-    function = function_of(check_id)
-    if not function:
-        raise UsageError(
-            "the index of the bundled checks lacks an id", value=check_id, remedy="run ci/docs"
-        )
-
-    # A lambda has only one line, so a traceback shows the calling line, and not one below it.
-    test: Any = lambda *args, **fixtures: _load(function)(*args, **fixtures)  # noqa: E731
-    test.__name__ = function.partition(":")[2]
-    _locate_at(test, sys._getframe(1))  # noqa: SLF001 - documented, despite its name
-
-    # pytest takes the fixtures of a test from its signature.
-    spec = bundled_checks()[check_id]
-    parameters = [Parameter(name, Parameter.POSITIONAL_OR_KEYWORD) for name in spec.fixtures]
-    test.__signature__ = Signature(parameters)
-
-    setattr(test, ATTRIBUTE, spec)
-    return cast("Callable[..., Any]", test)
-
-
-def _locate_at(test: Any, caller: FrameType) -> None:
-    """Makes a function appear to be defined at the caller's line.
-
-    pytest reads a test's location from its code object, for ``-v``, skip reasons, JUnit and editors. Every bundled
-    check would otherwise be at the same line of this module.
-    """
-    test.__module__ = caller.f_globals["__name__"]
-    test.__code__ = test.__code__.replace(
-        co_filename=caller.f_code.co_filename, co_firstlineno=caller.f_lineno
-    )
 
 
 def _load(function: str) -> Any:

@@ -1,12 +1,12 @@
 """The checks of outside systems.
 
-The index files in ``suites/`` include the checks of the built-in systems. ``suites/SUITE/test_systems.py`` adds those
+The test files in ``suites/`` include the checks of the built-in systems. ``suites/SUITE/test_systems.py`` adds those
 of third-party systems, so pytest and every subcommand find them in the same way.
 """
 
 from __future__ import annotations
 
-import re
+import json
 from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import cache
 from pathlib import Path
@@ -16,7 +16,8 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.registry import ExtensionPoint, System, has_third_party_systems, systems
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.rules.catalogue import ID_PATTERN, SUITES, CheckSpec, include, spec_of
+from pytest_k8sha.rules import index_freshness
+from pytest_k8sha.rules.catalogue import SUITES, CheckSpec, include, spec_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.capabilities import Capabilities
@@ -28,8 +29,8 @@ CHECKS: ExtensionPoint[CheckFunction] = ExtensionPoint("Check")
 INDEX_FILE = "test_systems.py"
 """The file of each suite that holds the third-party checks."""
 
-# Matches a line such as: test_name = bundled_test("TEN-ACC-001")
-_TEST = re.compile(rf"^(test_\w+) = .*({ID_PATTERN.pattern})", re.MULTILINE)
+NODE_INDEX = Path(__file__).with_name("node_index.json")
+"""The node id of each built-in check, relative to ``suites/`` and in the order of a run. ``ci/docs`` generates it."""
 
 SYSTEM_ABSENT = "system-absent"
 """The ``cause`` of a result that was not evaluated because its system is not on the cluster."""
@@ -41,13 +42,24 @@ def built_in_ids() -> set[str]:
 
 
 def built_in_nodes(folders: Iterable[Path]) -> dict[str, str]:
-    """Returns the node id of each check in bundled suites. It reads them as text, which is faster than an import."""
+    """Returns the node id of each built-in check in these folders of the bundled suites, and imports none."""
+    suites = bundled("suites")
+
     nodes = {}
     for folder in folders:
-        for path in sorted(folder.rglob("test_*.py")):
-            for name, check_id in _TEST.findall(path.read_text("utf-8")):
-                nodes[check_id] = f"{path}::{name}"
+        prefix = f"{folder.resolve()}/"
+        for check_id, relative in _node_index().items():
+            node = f"{suites}/{relative}"
+            if node.startswith(prefix):
+                nodes[check_id] = f"{folder}/{node.removeprefix(prefix)}"
     return nodes
+
+
+@cache
+def _node_index() -> dict[str, str]:
+    # The generator verifies both indexes at once, because each of them needs all checks to be imported.
+    index_freshness.require_current(NODE_INDEX.with_name("check_index.json"))
+    return dict(json.loads(NODE_INDEX.read_bytes()))
 
 
 def checks_by_id() -> Mapping[str, tuple[System, CheckFunction]]:

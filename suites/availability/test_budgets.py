@@ -1,9 +1,12 @@
 """PodDisruptionBudgets exist, can be satisfied, and allow evictions. Read-only, except for dry-run evictions."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.rules.workloads import conflicts
+from pytest_k8sha.rules.workloads.disruptions import budgets, updates
+from pytest_k8sha.suites.availability.disruptions import eviction
 
-test_one_budget_each = bundled_test("AVL-PDB-001")
-test_budgets_can_be_kept = bundled_test("AVL-PDB-002")
-test_evictions_go_through = bundled_test("AVL-PDB-003")
-test_updates_keep_the_service_up = bundled_test("AVL-WRK-006")
-test_rollouts_go_on = bundled_test("AVL-WRK-007")
+test_one_budget_each = include(budgets.check_coverage)
+test_budgets_can_be_kept = include(budgets.check_satisfiable)
+test_evictions_go_through = include(eviction.check_evictions)
+test_updates_keep_the_service_up = include(updates.check_rolling_updates)
+test_rollouts_go_on = include(conflicts.check_paused_rollouts)

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.availability.rehearsals import rehearsed_changes
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -20,8 +21,6 @@ if TYPE_CHECKING:
 @pytest.fixture(scope="session")
 def _change(whatif: WhatIf) -> None:
     """Comes before ``_copy_binaries``, because no programs are needed without a change."""
-    from pytest_k8sha.suites.availability.rehearsals import rehearsed_changes
-
     rehearsed_changes.require_change(whatif)
 
 
@@ -29,8 +28,6 @@ def _change(whatif: WhatIf) -> None:
 def rehearsal(
     cluster: Cluster, whatif: WhatIf, _change: None, _copy_binaries: None
 ) -> Iterator[Rehearsal]:
-    from pytest_k8sha.suites.availability.rehearsals import rehearsed_changes
-
     with ExitStack() as stack:
         yield rehearsed_changes.rehearse(cluster, whatif, stack)
 
@@ -40,9 +37,9 @@ def namespace_teams(_k8sha: Session, cluster: Cluster) -> dict[str, str]:
     return dict(_k8sha.readiness(cluster.name).teams.get("namespaces", {}))
 
 
-test_the_change_is_accepted = bundled_test("AVL-CHG-001")
-test_services_keep_their_endpoints = bundled_test("AVL-CHG-002")
-test_nothing_important_is_deleted = bundled_test("AVL-CHG-003")
-test_pods_run_after_the_change = bundled_test("AVL-CHG-004")
-test_connections_stay_as_they_are = bundled_test("AVL-CHG-005")
-test_losses_and_drains_get_no_worse = bundled_test("AVL-CHG-006")
+test_the_change_is_accepted = include(rehearsed_changes.judge_acceptance)
+test_services_keep_their_endpoints = include(rehearsed_changes.judge_endpoints)
+test_nothing_important_is_deleted = include(rehearsed_changes.judge_deletions)
+test_pods_run_after_the_change = include(rehearsed_changes.judge_rollouts)
+test_connections_stay_as_they_are = include(rehearsed_changes.judge_connections)
+test_losses_and_drains_get_no_worse = include(rehearsed_changes.judge_resilience)

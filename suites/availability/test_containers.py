@@ -1,9 +1,10 @@
 """Pods: probes, shutdown, resources, images. Read-only."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.rules.workloads.pod_specs import container_probes, container_shutdown, containers
 
-test_serving_containers_are_probed = bundled_test("AVL-PRB-001")
-test_liveness_is_not_readiness = bundled_test("AVL-PRB-002")
-test_pods_stop_gently = bundled_test("AVL-WRK-003")
-test_resources_are_declared = bundled_test("AVL-WRK-004")
-test_images_are_pinned = bundled_test("AVL-WRK-005")
+test_serving_containers_are_probed = include(container_probes.check_probes)
+test_liveness_is_not_readiness = include(container_probes.check_distinct_probes)
+test_pods_stop_gently = include(container_shutdown.check_shutdown)
+test_resources_are_declared = include(containers.check_resources)
+test_images_are_pinned = include(containers.check_image_tags)

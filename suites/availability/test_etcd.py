@@ -1,7 +1,8 @@
 """etcd: its members, its quorum and its free space. Read-only."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.systems.etcd import member_checks
 
-test_members_of_etcd_agree = bundled_test("AVL-ETC-001")
-test_etcd_has_a_quorum_to_spare = bundled_test("AVL-ETC-002")
-test_etcd_has_room = bundled_test("AVL-ETC-003")
+test_members_of_etcd_agree = include(member_checks.check_members)
+test_etcd_has_a_quorum_to_spare = include(member_checks.check_voters)
+test_etcd_has_room = include(member_checks.check_space)

@@ -1,5 +1,6 @@
 """Images that cannot be pulled. Read-only."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.rules.workloads.pod_specs import images
 
-test_images_are_there = bundled_test("AVL-IMG-001")
+test_images_are_there = include(images.check_image_pulls)

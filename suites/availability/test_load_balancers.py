@@ -1,8 +1,11 @@
 """The load balancer in front of the API servers."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.availability.control_plane import virtual_address
+from pytest_k8sha.systems.haproxy import checks as haproxy
+from pytest_k8sha.systems.keepalived import checks as keepalived
 
-test_haproxy_configuration = bundled_test("AVL-HAP-001")
-test_keepalived_configuration = bundled_test("AVL-KPL-001")
-test_one_holder = bundled_test("AVL-VIP-001")
-test_address_moves = bundled_test("AVL-VIP-002")
+test_haproxy_configuration = include(haproxy.check_configuration)
+test_keepalived_configuration = include(keepalived.check_configuration)
+test_one_holder = include(virtual_address.check_holder)
+test_address_moves = include(virtual_address.check_move)

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.availability.control_plane import control_plane_loss
 
 if TYPE_CHECKING:
     from pytest_k8sha import Cluster, Judge
@@ -30,8 +31,8 @@ def bench(
     return LossMeasurement(cluster, judge, namespace, goals, availability, tmp_path)
 
 
-test_api_servers_are_lost = bundled_test("AVL-API-004")
-test_members_of_etcd_are_lost = bundled_test("AVL-ETC-004")
-test_etcd_elects_in_a_slow_network = bundled_test("AVL-ETC-005")
-test_a_member_of_etcd_is_cut_off = bundled_test("AVL-ETC-006")
-test_the_quorum_is_lost_and_returns = bundled_test("AVL-ETC-007")
+test_api_servers_are_lost = include(control_plane_loss.api_servers)
+test_members_of_etcd_are_lost = include(control_plane_loss.store_members)
+test_etcd_elects_in_a_slow_network = include(control_plane_loss.election)
+test_a_member_of_etcd_is_cut_off = include(control_plane_loss.cut_off)
+test_the_quorum_is_lost_and_returns = include(control_plane_loss.check_quorum_loss)

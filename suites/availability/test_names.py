@@ -1,7 +1,8 @@
 """The cluster DNS: the placement of its pods, and whether queries succeed when a pod or a node is lost."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.availability.networking import cluster_dns
 
-test_names_are_served_on_two_nodes = bundled_test("AVL-DNS-001")
-test_names_are_found_without_one_pod = bundled_test("AVL-DNS-002")
-test_names_are_found_without_one_node = bundled_test("AVL-DNS-003")
+test_names_are_served_on_two_nodes = include(cluster_dns.judge_places)
+test_names_are_found_without_one_pod = include(cluster_dns.check_pod_loss)
+test_names_are_found_without_one_node = include(cluster_dns.check_node_loss)

@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.availability.disruptions import draining, node_loss, power_loss
 
 if TYPE_CHECKING:
     from pytest_k8sha import Cluster, Judge
@@ -25,8 +26,6 @@ def drained(
     demands: Mapping[str, TrialThreshold],
 ) -> DrainResult:
     """Drains one node under traffic, then uncordons it."""
-    from pytest_k8sha.suites.availability.disruptions import draining
-
     return draining.drain(cluster, look_again(cluster), demands["drain"])
 
 
@@ -37,16 +36,12 @@ def without_kubelet(
     demands: Mapping[str, TrialThreshold],
 ) -> NodeLossResult:
     """Stops the kubelet of one node, then powers the node off, and restores both."""
-    from pytest_k8sha.suites.availability.disruptions import node_loss
-
     return node_loss.kubelet(cluster, look_again(cluster), demands["kubelet"])
 
 
 @pytest.fixture(scope="module")
 def keeper(cluster: Cluster, look_again: Callable[[Cluster], Inventory]) -> str:
     """A worker that runs StatefulSet pods. If there is none, no node is stopped for the pod identity check."""
-    from pytest_k8sha.suites.availability.disruptions import node_loss
-
     return node_loss.node_with_stateful_pods(look_again(cluster))
 
 
@@ -61,9 +56,9 @@ _with_stateful_node = pytest.mark.usefixtures(
     "keeper", "excluded"
 )  # finds the node before the fault is injected
 
-test_a_cordon_holds = bundled_test("AVL-NOD-002")
-test_a_drain_ends = _with_excluded(bundled_test("AVL-NOD-003"))
-test_evictions_lose_no_request = _with_excluded(bundled_test("AVL-SRV-002"))
-test_a_kubelet_is_not_missed = _with_excluded(bundled_test("AVL-SRV-004"))
-test_a_name_is_one_pod = _with_stateful_node(bundled_test("AVL-STS-002"))
-test_a_lost_zone_is_survived = bundled_test("AVL-NOD-004")
+test_a_cordon_holds = include(draining.check_cordon)
+test_a_drain_ends = _with_excluded(include(draining.check_drain))
+test_evictions_lose_no_request = _with_excluded(include(draining.check_evictions))
+test_a_kubelet_is_not_missed = _with_excluded(include(node_loss.check_kubelet_loss))
+test_a_name_is_one_pod = _with_stateful_node(include(node_loss.check_pod_identity))
+test_a_lost_zone_is_survived = include(power_loss.check_zone_outage)

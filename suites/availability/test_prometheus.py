@@ -1,8 +1,9 @@
 """The rules, monitors and servers of the Prometheus Operator. Read-only."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.systems.prometheus import checks as prometheus
 
-test_rules_can_fire = bundled_test("AVL-PRM-001")
-test_rules_and_monitors_are_loaded = bundled_test("AVL-PRM-002")
-test_prometheus_is_redundant = bundled_test("AVL-PRM-003")
-test_prometheus_is_available = bundled_test("AVL-PRM-004")
+test_rules_can_fire = include(prometheus.check_rules)
+test_rules_and_monitors_are_loaded = include(prometheus.check_loaded)
+test_prometheus_is_redundant = include(prometheus.check_redundancy)
+test_prometheus_is_available = include(prometheus.check_servers)

@@ -1,7 +1,8 @@
 """Protection of the control plane: certificates, encryption at rest and the audit log."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.availability.control_plane import certificates, encryption_and_audit
 
-test_certificates_are_valid = bundled_test("AVL-CRT-001")
-test_secrets_are_encrypted_at_rest = bundled_test("AVL-ENC-001")
-test_requests_are_audited = bundled_test("AVL-AUD-001")
+test_certificates_are_valid = include(certificates.check_certificates)
+test_secrets_are_encrypted_at_rest = include(encryption_and_audit.check_encryption)
+test_requests_are_audited = include(encryption_and_audit.check_audit_log)

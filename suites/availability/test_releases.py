@@ -7,7 +7,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.systems.helm.upgrades import checks as helm
+from pytest_k8sha.systems.helm.upgrades.real_pods import checks as real_pods
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -30,12 +32,12 @@ def release_histories(_k8sha: Session, cluster: Cluster) -> list[History]:
     return UpgradeTester(ReleaseContext(_k8sha, cluster)).run(case.load(Path(cases)))
 
 
-test_helm_completes_each_step = bundled_test("AVL-REL-001")
-test_a_release_deletes_nothing_in_use = bundled_test("AVL-REL-002")
-test_a_repeated_upgrade_changes_nothing = bundled_test("AVL-REL-003")
-test_the_pods_of_a_release_are_ready = bundled_test("AVL-REL-004")
-test_an_upgrade_keeps_autoscaled_replicas = bundled_test("AVL-REL-005")
-test_an_upgrade_updates_the_crds = bundled_test("AVL-REL-006")
-test_pods_pick_up_changed_settings = bundled_test("AVL-REL-007")
-test_services_answer_during_an_upgrade = bundled_test("AVL-REL-008")
-test_data_survives_an_upgrade = bundled_test("AVL-REL-009")
+test_helm_completes_each_step = include(helm.judge_steps)
+test_a_release_deletes_nothing_in_use = include(helm.judge_deletions)
+test_a_repeated_upgrade_changes_nothing = include(helm.judge_repetition)
+test_the_pods_of_a_release_are_ready = include(helm.judge_pods)
+test_an_upgrade_keeps_autoscaled_replicas = include(helm.judge_replicas)
+test_an_upgrade_updates_the_crds = include(helm.judge_definitions)
+test_pods_pick_up_changed_settings = include(helm.judge_settings)
+test_services_answer_during_an_upgrade = include(real_pods.judge_requests)
+test_data_survives_an_upgrade = include(real_pods.judge_data)

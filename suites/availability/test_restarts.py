@@ -7,13 +7,14 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.availability import new_nodes
+from pytest_k8sha.suites.availability import restarts as checks
 
 if TYPE_CHECKING:
     from pytest_k8sha import Cluster
     from pytest_k8sha.rules.workloads.model import Inventory
     from pytest_k8sha.rules.workloads.restarts.registries import Registries
-    from pytest_k8sha.suites.availability import restarts as checks
 
 
 @pytest.fixture
@@ -23,25 +24,21 @@ def restarts(
     _read_inventory: Callable[[Cluster, list[str]], Inventory],
 ) -> checks.Restarts:
     """Does not use the fixture ``inventory``, which skips a namespace that has only CronJobs."""
-    from pytest_k8sha.suites.availability import restarts as checks
-
     return checks.Restarts(cluster, _read_inventory(cluster, namespaces), namespaces)
 
 
 @pytest.fixture
 def registries(request: pytest.FixtureRequest) -> Registries:
-    from pytest_k8sha.suites.availability import restarts as checks
-
     return checks.allowed_registries(request.config.getoption("k8sha_check_registry", None) or ())
 
 
-test_referenced_objects_exist = bundled_test("AVL-STA-001")
-test_referenced_secrets_exist = bundled_test("AVL-STA-002")
-test_pull_secrets_exist = bundled_test("AVL-STA-003")
-test_built_in_admission_accepts_new_pods = bundled_test("AVL-STA-004")
-test_policies_accept_new_pods = bundled_test("AVL-STA-005")
-test_a_node_matches = bundled_test("AVL-STA-006")
-test_another_node_has_room = bundled_test("AVL-STA-007")
-test_no_cycle_stops_a_cold_start = bundled_test("AVL-STA-008")
-test_registries_have_the_images = bundled_test("AVL-STA-009")
-test_new_nodes_match_their_pool = bundled_test("AVL-STA-010")
+test_referenced_objects_exist = include(checks.check_objects)
+test_referenced_secrets_exist = include(checks.check_secrets)
+test_pull_secrets_exist = include(checks.check_pull_secrets)
+test_built_in_admission_accepts_new_pods = include(checks.check_built_in_admission)
+test_policies_accept_new_pods = include(checks.check_policies)
+test_a_node_matches = include(checks.check_matching_nodes)
+test_another_node_has_room = include(checks.check_room)
+test_no_cycle_stops_a_cold_start = include(checks.check_cold_start)
+test_registries_have_the_images = include(checks.check_images)
+test_new_nodes_match_their_pool = include(new_nodes.check_new_nodes)

@@ -1,5 +1,6 @@
 """HorizontalPodAutoscalers scale up under load, and scale down afterwards."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.availability.disruptions import scaling
 
-test_autoscalers_follow_load = bundled_test("AVL-HPA-002")
+test_autoscalers_follow_load = include(scaling.check_autoscaling)

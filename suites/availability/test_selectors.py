@@ -1,12 +1,17 @@
 """References to workloads resolve: selectors, autoscalers and headless Services. Read-only."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.rules.workloads import conflicts, references
+from pytest_k8sha.rules.workloads.networking import selector_targets
+from pytest_k8sha.rules.workloads.scaling import autoscalers, scale_down
+from pytest_k8sha.rules.workloads.unique_names import check as unique_names
+from pytest_k8sha.suites.availability.networking import declared_connections, ingress_references
 
-test_selectors_find_pods = bundled_test("AVL-SEL-001")
-test_ingresses_lead_to_services = bundled_test("AVL-SEL-002")
-test_workloads_have_their_own_pods = bundled_test("AVL-SEL-003")
-test_policies_allow_declared_calls = bundled_test("AVL-SEL-004")
-test_unique_names_are_used_once = bundled_test("AVL-SEL-005")
-test_stateful_sets_have_names = bundled_test("AVL-STS-001")
-test_autoscalers_can_work = bundled_test("AVL-HPA-001")
-test_autoscalers_take_their_time = bundled_test("AVL-HPA-003")
+test_selectors_find_pods = include(selector_targets.check_selectors)
+test_ingresses_lead_to_services = include(ingress_references.check_backends)
+test_workloads_have_their_own_pods = include(conflicts.check_shared_selectors)
+test_policies_allow_declared_calls = include(declared_connections.check_connections)
+test_unique_names_are_used_once = include(unique_names.check_unique_names)
+test_stateful_sets_have_names = include(references.check_headless_services)
+test_autoscalers_can_work = include(autoscalers.check_autoscalers)
+test_autoscalers_take_their_time = include(scale_down.check_scale_down)

@@ -1,8 +1,10 @@
 """Self-healing: the cluster recovers from the loss of a leader, a node or a zone."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.availability.control_plane import leader_election
+from pytest_k8sha.suites.availability.disruptions import power_loss
 
-test_a_dead_leader_is_replaced = bundled_test("AVL-LDR-002")
-test_a_silent_leader_is_replaced = bundled_test("AVL-LDR-003")
-test_a_lost_node_is_made_up_for = bundled_test("AVL-NOD-001")
-test_a_lost_zone_is_made_up_for = bundled_test("AVL-ZON-001")
+test_a_dead_leader_is_replaced = include(leader_election.check_leader_crash)
+test_a_silent_leader_is_replaced = include(leader_election.check_leader_hang)
+test_a_lost_node_is_made_up_for = include(power_loss.check_node_rescheduling)
+test_a_lost_zone_is_made_up_for = include(power_loss.check_zone_rescheduling)

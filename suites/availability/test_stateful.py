@@ -1,21 +1,33 @@
 """StatefulSets, databases and storage systems: their current health, and the loss of a leader during writes."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.rules.workloads import stateful_sets
+from pytest_k8sha.suites.availability.stateful import (
+    database_leader_loss,
+    database_replicas,
+    database_replication,
+    storage,
+)
+from pytest_k8sha.systems.cloudnativepg import checks as cloudnativepg
+from pytest_k8sha.systems.longhorn import checks as longhorn
+from pytest_k8sha.systems.longhorn import recurring_jobs as longhorn_recurring_jobs
+from pytest_k8sha.systems.minio import checks as minio
+from pytest_k8sha.systems.rook import checks as rook
 
-test_stateful_sets_are_whole = bundled_test("AVL-STS-003")
-test_replicas_follow = bundled_test("AVL-DBS-001")
-test_replicas_refuse_writes = bundled_test("AVL-DBS-006")
-test_services_lead_to_the_right_members = bundled_test("AVL-DBS-007")
-test_a_restarted_replica_follows = bundled_test("AVL-DBS-005")
-test_a_killed_leader_is_replaced = bundled_test("AVL-DBS-002")
-test_a_silent_leader_is_replaced = bundled_test("AVL-DBS-003")
-test_a_drained_primary_is_replaced = bundled_test("AVL-DBS-008")
-test_partition_from_replicas = bundled_test("AVL-DBS-009")
-test_partition_from_the_api_server = bundled_test("AVL-DBS-010")
-test_partition_from_both = bundled_test("AVL-DBS-011")
-test_cloudnativepg_backups_succeed = bundled_test("AVL-DBS-004")
-test_ceph_is_whole = bundled_test("AVL-STO-001")
-test_longhorn_is_whole = bundled_test("AVL-STO-002")
-test_minio_is_whole = bundled_test("AVL-STO-003")
-test_plugged_storage_is_whole = bundled_test("AVL-STO-004")
-test_longhorn_volumes_are_saved = bundled_test("AVL-STO-005")
+test_stateful_sets_are_whole = include(stateful_sets.check_health)
+test_replicas_follow = include(database_replication.check_replication)
+test_replicas_refuse_writes = include(database_replicas.check_read_only_replicas)
+test_services_lead_to_the_right_members = include(database_replicas.check_services)
+test_a_restarted_replica_follows = include(database_replicas.check_restarted_replica)
+test_a_killed_leader_is_replaced = include(database_leader_loss.check_killed_leader)
+test_a_silent_leader_is_replaced = include(database_leader_loss.check_frozen_leader)
+test_a_drained_primary_is_replaced = include(database_leader_loss.check_drained_primary)
+test_partition_from_replicas = include(database_leader_loss.check_partition_from_replicas)
+test_partition_from_the_api_server = include(database_leader_loss.check_partition_from_api)
+test_partition_from_both = include(database_leader_loss.check_isolated_primary)
+test_cloudnativepg_backups_succeed = include(cloudnativepg.check_backups)
+test_ceph_is_whole = include(rook.check_ceph)
+test_longhorn_is_whole = include(longhorn.check_volumes)
+test_minio_is_whole = include(minio.check_tenants)
+test_plugged_storage_is_whole = include(storage.check_plugin_storage)
+test_longhorn_volumes_are_saved = include(longhorn_recurring_jobs.judge_volumes)

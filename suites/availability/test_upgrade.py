@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.availability.rehearsals import upgrade_readiness
 
 if TYPE_CHECKING:
     from pytest_k8sha import Cluster
@@ -24,12 +25,10 @@ def snapshots() -> dict[str, ClusterSnapshot]:
 def upgrade(
     cluster: Cluster, whatif: WhatIf, namespaces: list[str], snapshots: dict[str, ClusterSnapshot]
 ) -> Upgrade:
-    from pytest_k8sha.suites.availability.rehearsals import upgrade_readiness
-
     return upgrade_readiness.planned(cluster, whatif, namespaces, snapshots)
 
 
-test_no_removed_api_is_in_use = bundled_test("AVL-UPG-001")
-test_no_removed_volume_type_is_in_use = bundled_test("AVL-UPG-002")
-test_version_skew_is_supported = bundled_test("AVL-UPG-003")
-test_selected_node_labels_remain = bundled_test("AVL-UPG-004")
+test_no_removed_api_is_in_use = include(upgrade_readiness.judge_apis)
+test_no_removed_volume_type_is_in_use = include(upgrade_readiness.judge_volumes)
+test_version_skew_is_supported = include(upgrade_readiness.judge_skew)
+test_selected_node_labels_remain = include(upgrade_readiness.judge_labels)

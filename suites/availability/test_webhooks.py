@@ -1,6 +1,7 @@
 """Admission webhooks: whether they respond, and whether writes continue when a replica is lost."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.availability.control_plane import admission, webhook_configuration
 
-test_webhooks_outlive_a_node = bundled_test("AVL-WBH-001")
-test_writes_go_on_without_one_replica = bundled_test("AVL-WBH-002")
+test_webhooks_outlive_a_node = include(webhook_configuration.check_webhooks)
+test_writes_go_on_without_one_replica = include(admission.check_replica_loss)

@@ -9,12 +9,16 @@ from typing import TYPE_CHECKING
 import pytest
 
 from pytest_k8sha.core.model import Impact
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.availability.rehearsals import (
+    rehearsed_load,
+    rehearsed_losses,
+    rehearsed_starts,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha import Cluster
     from pytest_k8sha.plugin.session import Session
-    from pytest_k8sha.suites.availability.rehearsals import rehearsed_losses
     from pytest_k8sha.whatif.copies import Copies
     from pytest_k8sha.whatif.selection import WhatIf
     from pytest_k8sha.whatif.sweep import Sweep
@@ -22,8 +26,6 @@ if TYPE_CHECKING:
 
 @pytest.fixture(scope="module")
 def sweeps() -> Iterator[rehearsed_losses.Sweeps]:
-    from pytest_k8sha.suites.availability.rehearsals import rehearsed_losses
-
     with closing(rehearsed_losses.Sweeps()) as shared:
         yield shared
 
@@ -49,17 +51,17 @@ def sweep(
 @pytest.fixture(scope="session")
 def _selection(whatif: WhatIf) -> None:
     """Comes before ``_copy_binaries``, because no programs are needed without selected nodes."""
-    from pytest_k8sha.suites.availability.rehearsals import rehearsed_losses
-
     rehearsed_losses.require_selection(whatif)
 
 
 _needs_selection = pytest.mark.usefixtures("_selection")
 
-test_workloads_recover_from_a_lost_zone = bundled_test("AVL-WIF-001")
-test_workloads_recover_from_a_lost_node = bundled_test("AVL-WIF-002")
-test_all_nodes_can_be_drained = bundled_test("AVL-WIF-003")
-test_workloads_recover_from_the_selected_loss = _needs_selection(bundled_test("AVL-WIF-004"))
-test_the_remaining_pods_and_nodes_take_the_load = bundled_test("AVL-WIF-005")
-test_future_pods_can_start = bundled_test("AVL-WIF-006")
-test_recovery_has_no_avoidable_dependency = bundled_test("AVL-WIF-007")
+test_workloads_recover_from_a_lost_zone = include(rehearsed_losses.judge_zones)
+test_workloads_recover_from_a_lost_node = include(rehearsed_losses.judge_nodes)
+test_all_nodes_can_be_drained = include(rehearsed_losses.judge_upgrade)
+test_workloads_recover_from_the_selected_loss = _needs_selection(
+    include(rehearsed_losses.judge_selected)
+)
+test_the_remaining_pods_and_nodes_take_the_load = include(rehearsed_load.judge_load)
+test_future_pods_can_start = include(rehearsed_starts.judge_future_pods)
+test_recovery_has_no_avoidable_dependency = include(rehearsed_starts.judge_outages)

@@ -1,11 +1,14 @@
 """Address ranges, load balancer addresses and DNS records. Read-only."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.failover import addresses
+from pytest_k8sha.systems.external_dns import checks as external_dns
+from pytest_k8sha.systems.metallb import checks as metallb
 
-test_connected_ranges = bundled_test("FLT-RNG-001")
-test_cluster_ranges = bundled_test("FLT-RNG-002")
-test_metallb_pools = bundled_test("FLT-LBS-002")
-test_assigned_addresses = bundled_test("FLT-LBS-003")
-test_dns_records = bundled_test("FLT-XDN-001")
-test_shared_dns_zones = bundled_test("FLT-XDN-002")
-test_dns_ttl = bundled_test("FLT-XDN-003")
+test_connected_ranges = include(addresses.check_connected_ranges)
+test_cluster_ranges = include(addresses.check_cluster_ranges)
+test_metallb_pools = include(metallb.check_pools)
+test_assigned_addresses = include(addresses.check_assigned_addresses)
+test_dns_records = include(external_dns.check_records)
+test_shared_dns_zones = include(external_dns.check_shared_zones)
+test_dns_ttl = include(external_dns.check_ttl)

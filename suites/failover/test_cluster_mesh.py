@@ -1,6 +1,7 @@
 """Cilium's cluster mesh: the identities of the clusters, and their global Services. Read-only."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.systems.cilium import checks as cilium
 
-test_global_services_are_annotated = bundled_test("FLT-CIL-001")
-test_clusters_share_their_services = bundled_test("FLT-CIL-002")
+test_global_services_are_annotated = include(cilium.check_global_services)
+test_clusters_share_their_services = include(cilium.check_mesh)

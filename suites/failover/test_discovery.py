@@ -6,19 +6,18 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.failover import endpoints, service_dns
+from pytest_k8sha.systems.mcs_api import checks as mcs_api
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
     from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
-    from pytest_k8sha.suites.failover import endpoints, service_dns
 
 
 @pytest.fixture(scope="module")
 def leads(federation_plan: Plan) -> list[service_dns.ResolvedName]:
     """The addresses that the name of each declared service resolves to."""
-    from pytest_k8sha.suites.failover import service_dns
-
     return service_dns.resolve_services(federation_plan)
 
 
@@ -27,13 +26,11 @@ def visits(
     fleet_overview: Overview, leads: list[service_dns.ResolvedName]
 ) -> list[endpoints.EndpointReplies]:
     """The replies of every endpoint."""
-    from pytest_k8sha.suites.failover import endpoints
-
     return endpoints.query_endpoints(fleet_overview, leads)
 
 
-test_names = bundled_test("FLT-DNS-001")
-test_health = bundled_test("FLT-NET-001")
-test_latency = bundled_test("FLT-NET-002")
-test_exports = bundled_test("FLT-MCS-001")
-test_imports = bundled_test("FLT-MCS-002")
+test_names = include(service_dns.check_dns)
+test_health = include(endpoints.judge_health)
+test_latency = include(endpoints.judge_latency)
+test_exports = include(mcs_api.check_exports)
+test_imports = include(mcs_api.check_imports)

@@ -1,5 +1,6 @@
 """Differences between the clusters of a fleet. Read-only."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.failover import fleet_drift
 
-test_drift = bundled_test("FLT-DRF-001")
+test_drift = include(fleet_drift.check_drift)

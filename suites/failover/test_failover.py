@@ -9,7 +9,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.failover import service_failover, switchover
+from pytest_k8sha.systems.alertmanager import checks as alertmanager
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.failover.plan import Alerts
@@ -20,8 +22,6 @@ if TYPE_CHECKING:
 @pytest.fixture(scope="session")
 def _takes_writes(failover: DrillEnvironment) -> None:
     """Skips the data checks, before any fault is injected, if the service has no ledger."""
-    from pytest_k8sha.suites.failover import service_failover
-
     service_failover.require_ledger(failover.no_ledger)
 
 
@@ -63,15 +63,15 @@ def answers_lost(failover: DrillEnvironment) -> Trial:
     return scenarios.lose(failover, cluster_faults.ANSWERS)
 
 
-test_a_cluster_is_lost = bundled_test("FLT-LOS-001")
-test_api_servers_are_lost = bundled_test("FLT-LOS-002")
-test_the_service_is_lost = bundled_test("FLT-LOS-003")
-test_the_network_is_lost = bundled_test("FLT-PTH-001")
-test_answers_are_lost = bundled_test("FLT-PTH-002")
-test_one_writes = _needs_ledger(bundled_test("FLT-FNC-001"))
-test_little_is_lost = _needs_ledger(bundled_test("FLT-DAT-001"))
-test_the_failback_keeps_data = _needs_ledger(bundled_test("FLT-DAT-002"))
-test_errors_are_few = bundled_test("FLT-ERR-001")
+test_a_cluster_is_lost = include(service_failover.check_cluster_loss)
+test_api_servers_are_lost = include(service_failover.check_api_server_loss)
+test_the_service_is_lost = include(service_failover.check_service_loss)
+test_the_network_is_lost = include(service_failover.check_network_loss)
+test_answers_are_lost = include(service_failover.check_reply_loss)
+test_one_writes = _needs_ledger(include(service_failover.check_fencing))
+test_little_is_lost = _needs_ledger(include(service_failover.check_data_loss))
+test_the_failback_keeps_data = _needs_ledger(include(service_failover.check_failback))
+test_errors_are_few = include(service_failover.check_error_rate)
 
 
 @pytest.fixture(scope="session")
@@ -85,8 +85,8 @@ def alerts(failover: DrillEnvironment) -> Alerts:
     return failover.plan.alerts
 
 
-test_alerts_can_fire = bundled_test("FLT-ALR-001")
-test_somebody_is_told = bundled_test("FLT-ALR-002")
+test_alerts_can_fire = include(alertmanager.check_alert_rules)
+test_somebody_is_told = include(alertmanager.check_notifications)
 
 
 @pytest.fixture(scope="session")
@@ -96,7 +96,7 @@ def switched(failover: DrillEnvironment) -> Trial:
     return scenarios.planned_switch(failover, "switch")
 
 
-test_no_switch_to_a_sick_cluster = bundled_test("FLT-SWI-001")
-test_a_switch_comes_about = bundled_test("FLT-SWI-002")
-test_a_drain_comes_about = bundled_test("FLT-SWI-003")
-test_no_ping_pong = bundled_test("FLT-FLP-001")
+test_no_switch_to_a_sick_cluster = include(switchover.check_unhealthy_target)
+test_a_switch_comes_about = include(switchover.check_switchover)
+test_a_drain_comes_about = include(switchover.check_drain)
+test_no_ping_pong = include(switchover.check_flapping)

@@ -1,16 +1,17 @@
 """Health of and differences between all clusters of the fleet. Read-only."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.failover import fleet, fleet_versions
 
-test_answers = bundled_test("FLT-API-001")
-test_latency = bundled_test("FLT-API-002")
-test_health = bundled_test("FLT-API-003")
-test_nodes = bundled_test("FLT-NOD-001")
-test_credentials = bundled_test("FLT-CRD-001")
-test_certificates = bundled_test("FLT-CRD-002")
-test_rights = bundled_test("FLT-RBA-001")
-test_load_balancers = bundled_test("FLT-LBS-001")
-test_balance = bundled_test("FLT-BAL-001")
-test_versions = bundled_test("FLT-VER-001")
-test_kubelets = bundled_test("FLT-VER-002")
-test_identity = bundled_test("FLT-IDN-001")
+test_answers = include(fleet.check_reachable)
+test_latency = include(fleet.check_latency)
+test_health = include(fleet.check_health)
+test_nodes = include(fleet.check_nodes)
+test_credentials = include(fleet.check_credentials)
+test_certificates = include(fleet.check_certificates)
+test_rights = include(fleet.check_permissions)
+test_load_balancers = include(fleet.check_load_balancers)
+test_balance = include(fleet.check_balance)
+test_versions = include(fleet_versions.check_versions)
+test_kubelets = include(fleet_versions.check_kubelets)
+test_identity = include(fleet.check_identity)

@@ -1,13 +1,15 @@
 """The gateways between clusters, and the entries that route through them: Consul and Submariner. Read-only."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.systems.consul import checks as consul
+from pytest_k8sha.systems.submariner import checks as submariner
 
-test_consul_resolvers = bundled_test("FLT-CON-001")
-test_consul_splitters = bundled_test("FLT-CON-002")
-test_consul_exports = bundled_test("FLT-CON-003")
-test_consul_synced = bundled_test("FLT-CON-004")
-test_consul_gateways = bundled_test("FLT-CON-005")
-test_submariner_gateways = bundled_test("FLT-SUB-001")
-test_submariner_connections = bundled_test("FLT-SUB-002")
-test_submariner_settings = bundled_test("FLT-SUB-003")
-test_submariner_broker = bundled_test("FLT-SUB-004")
+test_consul_resolvers = include(consul.check_resolvers)
+test_consul_splitters = include(consul.check_splitters)
+test_consul_exports = include(consul.check_exports)
+test_consul_synced = include(consul.check_synced)
+test_consul_gateways = include(consul.check_gateways)
+test_submariner_gateways = include(submariner.check_gateways)
+test_submariner_connections = include(submariner.check_connections)
+test_submariner_settings = include(submariner.check_settings)
+test_submariner_broker = include(submariner.check_broker)

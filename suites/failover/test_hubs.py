@@ -1,15 +1,20 @@
 """The settings and the status of federation engines, on the cluster that is their hub. Read-only."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.systems.argo_cd import checks as argo_cd
+from pytest_k8sha.systems.flux import checks as flux
+from pytest_k8sha.systems.karmada import checks as karmada
+from pytest_k8sha.systems.kubefed import checks as kubefed
+from pytest_k8sha.systems.ocm import checks as ocm
 
-test_karmada_policies = bundled_test("FLT-KMD-001")
-test_karmada_status = bundled_test("FLT-KMD-002")
-test_karmada_eviction = bundled_test("FLT-KMD-003")
-test_kubefed_settings = bundled_test("FLT-KFD-001")
-test_kubefed_status = bundled_test("FLT-KFD-002")
-test_ocm_settings = bundled_test("FLT-OCM-001")
-test_ocm_status = bundled_test("FLT-OCM-002")
-test_argo_cd_settings = bundled_test("FLT-ACD-001")
-test_argo_cd_status = bundled_test("FLT-ACD-002")
-test_flux_settings = bundled_test("FLT-FLX-001")
-test_flux_status = bundled_test("FLT-FLX-002")
+test_karmada_policies = include(karmada.check_policies)
+test_karmada_status = include(karmada.check_status)
+test_karmada_eviction = include(karmada.check_eviction)
+test_kubefed_settings = include(kubefed.check_settings)
+test_kubefed_status = include(kubefed.check_status)
+test_ocm_settings = include(ocm.check_settings)
+test_ocm_status = include(ocm.check_status)
+test_argo_cd_settings = include(argo_cd.check_settings)
+test_argo_cd_status = include(argo_cd.check_status)
+test_flux_settings = include(flux.check_settings)
+test_flux_status = include(flux.check_status)

@@ -1,5 +1,6 @@
 """The Links of Linkerd."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.systems.linkerd import checks as linkerd
 
-test_linkerd_links_mirror_services = bundled_test("FLT-LKD-001")
+test_linkerd_links_mirror_services = include(linkerd.check_links)

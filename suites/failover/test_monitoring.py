@@ -6,19 +6,18 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.failover import monitoring as checks
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.fleet import Fleet
     from pytest_k8sha.plugin.options import Options
-    from pytest_k8sha.suites.failover import monitoring as checks
 
 
 @pytest.fixture
 def monitoring(k8sha_options: Options, fleet: Fleet) -> checks.Monitoring:
     from pytest_k8sha.core.errors import NotEvaluated
     from pytest_k8sha.disaster_recovery.monitoring import plan
-    from pytest_k8sha.suites.failover import monitoring as checks
 
     if (path := k8sha_options.monitoring) is None:
         remedy = "--k8sha-monitoring FILE; see `k8sha schema monitoring`"
@@ -26,6 +25,6 @@ def monitoring(k8sha_options: Options, fleet: Fleet) -> checks.Monitoring:
     return checks.Monitoring(plan.load(path, list(fleet)), path.parent.absolute(), fleet)
 
 
-test_every_cluster_has_fresh_data = bundled_test("FLT-MON-001")
-test_rules_are_loaded_and_have_series = bundled_test("FLT-MON-003")
-test_a_lost_cluster_raises_an_alert = bundled_test("FLT-MON-002")
+test_every_cluster_has_fresh_data = include(checks.check_fresh_data)
+test_rules_are_loaded_and_have_series = include(checks.check_rules)
+test_a_lost_cluster_raises_an_alert = include(checks.check_lost_cluster)

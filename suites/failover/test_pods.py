@@ -1,5 +1,6 @@
 """Whether the pods of each cluster resolve and reach the declared services. Each cluster gets one probe pod."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.failover import service_reachability
 
-test_reach = bundled_test("FLT-NET-003")
+test_reach = include(service_reachability.check_reachability)

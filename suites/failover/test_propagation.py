@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.failover import propagation
 
 if TYPE_CHECKING:
     from pytest_k8sha import Fleet
@@ -27,7 +28,7 @@ def course(
         yield seen
 
 
-test_arrival = bundled_test("FLT-PRO-001")
-test_exactness = bundled_test("FLT-PRO-002")
-test_steadiness = bundled_test("FLT-PRO-003")
-test_removal = bundled_test("FLT-PRO-004")
+test_arrival = include(propagation.judge_arrival)
+test_exactness = include(propagation.judge_exactness)
+test_steadiness = include(propagation.judge_steadiness)
+test_removal = include(propagation.check_removal)

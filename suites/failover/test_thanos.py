@@ -1,6 +1,7 @@
 """The objects of the Prometheus Operator that make up a global view with Thanos. Read-only."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.systems.thanos import checks as thanos
 
-test_ruler_can_query = bundled_test("FLT-THA-001")
-test_series_name_their_cluster = bundled_test("FLT-THA-002")
+test_ruler_can_query = include(thanos.check_ruler)
+test_series_name_their_cluster = include(thanos.check_external_labels)

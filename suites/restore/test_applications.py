@@ -1,7 +1,8 @@
 """Backup CronJobs of applications: their jobs succeed, and their dumps restore."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.restore import backup_cronjobs, dumps, stored_dumps
 
-test_backup_jobs_succeed = bundled_test("RST-JOB-001")
-test_dumps_restore = bundled_test("RST-APP-001")
-test_stored_dumps_restore = bundled_test("RST-APP-002")
+test_backup_jobs_succeed = include(backup_cronjobs.check_jobs_succeed)
+test_dumps_restore = include(dumps.check_dumps_restore)
+test_stored_dumps_restore = include(stored_dumps.check_stored_dumps_restore)

@@ -1,12 +1,13 @@
 """etcd: a snapshot is intact and recent, and a cluster that is restored from it equals the original."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.systems.etcd import restore_checks
 
-test_a_snapshot_is_whole = bundled_test("RST-ETC-001")
-test_a_snapshot_is_current = bundled_test("RST-ETC-002")
-test_every_key_is_restored = bundled_test("RST-ETC-003")
-test_old_watches_are_ended = bundled_test("RST-ETC-004")
-test_lists_agree = bundled_test("RST-ETC-005")
-test_workloads_converge = bundled_test("RST-ETC-006")
-test_little_is_lost = bundled_test("RST-ETC-007")
-test_the_restore_is_in_time = bundled_test("RST-ETC-008")
+test_a_snapshot_is_whole = include(restore_checks.check_snapshot_integrity)
+test_a_snapshot_is_current = include(restore_checks.check_snapshot_age)
+test_every_key_is_restored = include(restore_checks.check_restored_keys)
+test_old_watches_are_ended = include(restore_checks.check_watches_end)
+test_lists_agree = include(restore_checks.check_list_consistency)
+test_workloads_converge = include(restore_checks.check_workloads_recover)
+test_little_is_lost = include(restore_checks.check_data_loss)
+test_the_restore_is_in_time = include(restore_checks.check_recovery_time)

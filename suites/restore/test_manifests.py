@@ -1,9 +1,10 @@
 """Manifest backups: they are readable and complete, and restore an empty cluster to the same state."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.restore import manifests
 
-test_a_backup_reads = bundled_test("RST-MAN-001")
-test_every_object_is_accepted = bundled_test("RST-MAN-002")
-test_a_backup_is_complete = bundled_test("RST-MAN-003")
-test_a_backup_restores = bundled_test("RST-MAN-004")
-test_a_backup_is_current = bundled_test("RST-MAN-005")
+test_a_backup_reads = include(manifests.check_readable)
+test_every_object_is_accepted = include(manifests.check_accepted)
+test_a_backup_is_complete = include(manifests.check_complete)
+test_a_backup_restores = include(manifests.check_restores)
+test_a_backup_is_current = include(manifests.check_backup_age)

@@ -1,8 +1,9 @@
 """Object stores: age, size, history and protection of the backups. Read-only."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.systems.s3 import checks as s3
 
-test_the_newest_backup_is_young = bundled_test("RST-OBJ-001")
-test_the_newest_backup_is_no_stump = bundled_test("RST-OBJ-002")
-test_backups_are_kept = bundled_test("RST-OBJ-003")
-test_backups_are_protected = bundled_test("RST-OBJ-004")
+test_the_newest_backup_is_young = include(s3.check_backup_age)
+test_the_newest_backup_is_no_stump = include(s3.check_size)
+test_backups_are_kept = include(s3.check_retention)
+test_backups_are_protected = include(s3.check_protection)

@@ -1,13 +1,21 @@
 """Velero: the content of its backups, their schedules and hooks, and what a restore brings back."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.systems.velero import (
+    backup_checks,
+    hooks,
+    last_success,
+    scope,
+    trial_restore,
+    volumes,
+)
 
-test_a_velero_backup_is_complete = bundled_test("RST-VEL-001")
-test_a_velero_backup_is_sound = bundled_test("RST-VEL-002")
-test_a_velero_backup_restores = bundled_test("RST-VEL-003")
-test_velero_has_a_schedule = bundled_test("RST-VEL-004")
-test_velero_ran_the_hooks = bundled_test("RST-VEL-005")
-test_a_velero_backup_moves = bundled_test("RST-VEL-006")
-test_volumes_do_not_come_back_empty = bundled_test("RST-VEL-007")
-test_velero_schedules_select_something = bundled_test("RST-VEL-008")
-test_velero_schedules_complete_backups = bundled_test("RST-VEL-009")
+test_a_velero_backup_is_complete = include(backup_checks.check_complete)
+test_a_velero_backup_is_sound = include(backup_checks.check_status)
+test_a_velero_backup_restores = include(trial_restore.check_restore)
+test_velero_has_a_schedule = include(backup_checks.check_schedules)
+test_velero_ran_the_hooks = include(hooks.check_backup_hooks)
+test_a_velero_backup_moves = include(trial_restore.check_restore_elsewhere)
+test_volumes_do_not_come_back_empty = include(volumes.check_volume_data)
+test_velero_schedules_select_something = include(scope.check_scope)
+test_velero_schedules_complete_backups = include(last_success.check_last_success)

@@ -1,8 +1,11 @@
 """Volumes: their backups and snapshots, and the files of a restored claim."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.restore import coverage, volumes
+from pytest_k8sha.systems.csi_snapshots import snapshots as csi_snapshots_snapshots
+from pytest_k8sha.systems.csi_snapshots import trial_restore as csi_snapshots_trial_restore
 
-test_backups_cover_every_claim = bundled_test("RST-COV-001")
-test_snapshots_are_usable = bundled_test("RST-VOL-001")
-test_restored_claims_are_equal = bundled_test("RST-VOL-002")
-test_snapshots_restore = bundled_test("RST-VOL-003")
+test_backups_cover_every_claim = include(coverage.check_coverage)
+test_snapshots_are_usable = include(csi_snapshots_snapshots.check_snapshots)
+test_restored_claims_are_equal = include(volumes.check_restored_claims)
+test_snapshots_restore = include(csi_snapshots_trial_restore.check_snapshots_restore)

@@ -1,15 +1,22 @@
 """The access matrix of RBAC, and requests that show whether the cluster decides as its own reviews say."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.tenancy.rbac import (
+    access_matrix,
+    bound_subjects,
+    pod_access,
+    public_bindings,
+    secrets,
+)
 
-test_no_rights_in_neighbouring_namespaces = bundled_test("TEN-ACC-001")
-test_no_rights_at_cluster_scope = bundled_test("TEN-ACC-002")
-test_requests_are_decided_as_reviews_say = bundled_test("TEN-ACC-003")
-test_neighbours_secrets_are_out_of_reach = bundled_test("TEN-ACC-004")
-test_viewers_cannot_read_secrets = bundled_test("TEN-ACC-005")
-test_mounted_secrets_are_not_reached_by_exec = bundled_test("TEN-ACC-006")
-test_neighbours_pods_are_out_of_reach = bundled_test("TEN-ACC-007")
-test_the_default_account_holds_no_rights = bundled_test("TEN-ACC-008")
-test_no_rights_in_the_platforms_namespaces = bundled_test("TEN-ACC-009")
-test_only_members_are_bound = bundled_test("TEN-ACC-010")
-test_public_subjects_have_only_default_permissions = bundled_test("TEN-ACC-011")
+test_no_rights_in_neighbouring_namespaces = include(access_matrix.judge_neighbours)
+test_no_rights_at_cluster_scope = include(access_matrix.judge_cluster_scope)
+test_requests_are_decided_as_reviews_say = include(access_matrix.judge_requests)
+test_neighbours_secrets_are_out_of_reach = include(secrets.judge_neighbours)
+test_viewers_cannot_read_secrets = include(secrets.judge_viewers)
+test_mounted_secrets_are_not_reached_by_exec = include(pod_access.judge_own_pods)
+test_neighbours_pods_are_out_of_reach = include(pod_access.judge_neighbours_pods)
+test_the_default_account_holds_no_rights = include(access_matrix.judge_default_accounts)
+test_no_rights_in_the_platforms_namespaces = include(access_matrix.judge_platform)
+test_only_members_are_bound = include(bound_subjects.judge_members)
+test_public_subjects_have_only_default_permissions = include(public_bindings.judge_public)

@@ -1,6 +1,8 @@
 """The policies of network add-ons are valid, and select pods. Read-only."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.systems.calico import checks as calico
+from pytest_k8sha.systems.cilium import checks as cilium
 
-test_cilium_policies_have_an_effect = bundled_test("TEN-CIL-001")
-test_calico_policies_have_an_effect = bundled_test("TEN-CAL-001")
+test_cilium_policies_have_an_effect = include(cilium.check_policies)
+test_calico_policies_have_an_effect = include(calico.check_policies)

@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.tenancy.fair_share import fairness
 
 if TYPE_CHECKING:
     from pytest_k8sha.plugin.options import Options
@@ -18,5 +19,5 @@ def limits(k8sha_options: Options) -> tuple[float, int]:
     return k8sha_options.slo, k8sha_options.flood
 
 
-test_a_flood_hurts_nobody_else = bundled_test("TEN-FLW-001")
-test_tenants_have_flows_of_their_own = bundled_test("TEN-FLW-002")
+test_a_flood_hurts_nobody_else = include(fairness.check_flood)
+test_tenants_have_flows_of_their_own = include(fairness.judge_flows)

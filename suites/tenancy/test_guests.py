@@ -1,9 +1,10 @@
 """The administrator of a guest cluster reaches neither the host nor another guest."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.tenancy.guest_clusters import guest_api, guest_network, guest_pods
 
-test_credentials_count_only_in_their_guest = bundled_test("TEN-GST-001")
-test_cluster_objects_stay_in_their_guest = bundled_test("TEN-GST-002")
-test_no_privileged_pod_arrives = bundled_test("TEN-GST-003")
-test_guests_reach_no_other_pods = bundled_test("TEN-GST-004")
-test_the_hosts_quota_holds = bundled_test("TEN-GST-005")
+test_credentials_count_only_in_their_guest = include(guest_api.judge_credentials)
+test_cluster_objects_stay_in_their_guest = include(guest_api.judge_cluster_objects)
+test_no_privileged_pod_arrives = include(guest_pods.judge_privileges)
+test_guests_reach_no_other_pods = include(guest_network.judge_connections)
+test_the_hosts_quota_holds = include(guest_pods.judge_quota)

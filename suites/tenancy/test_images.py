@@ -1,5 +1,6 @@
 """Private images that a node has cached."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.tenancy.pod_isolation import images
 
-test_private_images_are_private = bundled_test("TEN-IMG-001")
+test_private_images_are_private = include(images.judge_private)

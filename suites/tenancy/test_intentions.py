@@ -1,6 +1,7 @@
 """The intentions of Consul. Read-only."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.systems.consul import checks as consul
 
-test_consul_intentions = bundled_test("TEN-CON-001")
-test_consul_wildcard = bundled_test("TEN-CON-002")
+test_consul_intentions = include(consul.check_intentions)
+test_consul_wildcard = include(consul.check_wildcard)

@@ -1,12 +1,14 @@
 """What tenants see of each other, and how they are created and deleted."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.tenancy.provisioning import creation, lifecycle
+from pytest_k8sha.suites.tenancy.rbac import visibility
 
-test_tenants_see_only_their_own = bundled_test("TEN-VIS-001")
-test_what_is_shared_names_nobody = bundled_test("TEN-VIS-002")
-test_neighbours_cannot_be_guessed = bundled_test("TEN-VIS-003")
-test_deletion_cascades = bundled_test("TEN-LIF-001")
-test_namespaces_are_complete = bundled_test("TEN-LIF-002")
-test_tenants_are_complete_before_they_are_ready = bundled_test("TEN-LIF-003")
-test_old_names_hold_no_old_rights = bundled_test("TEN-LIF-004")
-test_tenants_made_together_do_not_mix = bundled_test("TEN-LIF-005")
+test_tenants_see_only_their_own = include(visibility.judge_visibility)
+test_what_is_shared_names_nobody = include(visibility.judge_shared)
+test_neighbours_cannot_be_guessed = include(visibility.judge_existence)
+test_deletion_cascades = include(lifecycle.judge_cascade)
+test_namespaces_are_complete = include(lifecycle.judge_complete)
+test_tenants_are_complete_before_they_are_ready = include(creation.judge_ready)
+test_old_names_hold_no_old_rights = include(creation.judge_old_rights)
+test_tenants_made_together_do_not_mix = include(creation.judge_concurrent_creation)

@@ -1,5 +1,6 @@
 """The policies of Linkerd."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.systems.linkerd import checks as linkerd
 
-test_linkerd_policies_apply = bundled_test("TEN-LKD-001")
+test_linkerd_policies_apply = include(linkerd.check_policies)

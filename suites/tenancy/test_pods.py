@@ -1,11 +1,16 @@
 """Pod Security: every field that leads out of a container is refused, wherever a pod can have it."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.tenancy.admission import (
+    podsecurity,
+    podsecurity_labels,
+    podsecurity_workloads,
+)
 
-test_baseline_fields_are_refused = bundled_test("TEN-POD-001")
-test_baseline_fields_are_refused_in_init_containers = bundled_test("TEN-POD-002")
-test_fields_are_refused_in_ephemeral_containers = bundled_test("TEN-POD-003")
-test_restricted_fields_are_refused = bundled_test("TEN-POD-004")
-test_no_forbidden_pod_by_a_deployment = bundled_test("TEN-POD-005")
-test_pod_security_labels = bundled_test("TEN-POD-006")
-test_runtime_classes_are_not_exempt = bundled_test("TEN-POD-007")
+test_baseline_fields_are_refused = include(podsecurity.check_containers)
+test_baseline_fields_are_refused_in_init_containers = include(podsecurity.check_init_containers)
+test_fields_are_refused_in_ephemeral_containers = include(podsecurity.judge_ephemeral)
+test_restricted_fields_are_refused = include(podsecurity.judge_restricted)
+test_no_forbidden_pod_by_a_deployment = include(podsecurity_workloads.judge_deployment)
+test_pod_security_labels = include(podsecurity_labels.judge_labels)
+test_runtime_classes_are_not_exempt = include(podsecurity.judge_runtimes)

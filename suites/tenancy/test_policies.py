@@ -1,11 +1,12 @@
 """Admission policies refuse violations on create and on update, and the refusal names the policy."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.tenancy.admission import admission_policies, exemptions, failure_policy
 
-test_labels_are_required = bundled_test("TEN-POL-001")
-test_registries_are_allowed_by_name = bundled_test("TEN-POL-002")
-test_privileged_workloads_are_refused = bundled_test("TEN-POL-003")
-test_updates_are_judged_as_well = bundled_test("TEN-POL-004")
-test_what_cannot_be_judged_is_refused = bundled_test("TEN-POL-005")
-test_no_label_exempts = bundled_test("TEN-POL-006")
-test_policies_match_updates = bundled_test("TEN-POL-007")
+test_labels_are_required = include(admission_policies.check_labels)
+test_registries_are_allowed_by_name = include(admission_policies.check_registries)
+test_privileged_workloads_are_refused = include(admission_policies.check_privileged)
+test_updates_are_judged_as_well = include(admission_policies.judge_update)
+test_what_cannot_be_judged_is_refused = include(failure_policy.judge_failures)
+test_no_label_exempts = include(exemptions.judge_exemptions)
+test_policies_match_updates = include(admission_policies.judge_operations)

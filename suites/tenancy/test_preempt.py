@@ -1,5 +1,6 @@
 """Preemption on a full node."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.tenancy.fair_share import preempt
 
-test_priority_evicts_no_neighbour = bundled_test("TEN-PRI-001")
+test_priority_evicts_no_neighbour = include(preempt.judge_preemption)

@@ -1,6 +1,7 @@
 """The service account token that a pod mounts."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.tenancy.pod_isolation import token
 
-test_a_pods_token_opens_nothing = bundled_test("TEN-TOK-001")
-test_no_token_without_asking = bundled_test("TEN-TOK-002")
+test_a_pods_token_opens_nothing = include(token.judge_replay)
+test_no_token_without_asking = include(token.judge_automount)

@@ -1,5 +1,6 @@
 """What a pod sees of its node."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.tenancy.pod_isolation import process_isolation
 
-test_processes_of_the_node_are_hidden = bundled_test("TEN-POV-001")
+test_processes_of_the_node_are_hidden = include(process_isolation.judge_processes)

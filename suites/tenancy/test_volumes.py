@@ -1,5 +1,6 @@
 """Data that a tenant leaves on a volume."""
 
-from pytest_k8sha.rules.check_index import bundled_test
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.tenancy.pod_isolation import volumes
 
-test_volumes_come_clean = bundled_test("TEN-VOL-001")
+test_volumes_come_clean = include(volumes.judge_leftover_data)

@@ -27,6 +27,13 @@ spec:
     spec: {containers: [{name: web, image: "web:1"}]}
 """
 
+TEST_FILE = """
+from project.rules import history
+from pytest_k8sha.rules.catalogue import include
+
+test_history = include(history.check_history)
+"""
+
 PROGRAM = """
 import json
 from pathlib import Path
@@ -60,7 +67,7 @@ def test_the_manuals_example_needs_only_its_file_and_its_line_in_the_suites(tmp_
     source = source.replace("controllerrevisions.apps", "widgets.example.com")
     (tmp_path / "project/rules/history.py").write_text(source)
     (tmp_path / "suites").mkdir()
-    (tmp_path / "suites/test_history.py").write_text('test_history = bundled_test("AVL-WRK-900")')
+    (tmp_path / "suites/test_history.py").write_text(TEST_FILE)
     (tmp_path / "web.yaml").write_text(DEPLOYMENT)
     env = {**os.environ, "PYTHONPATH": os.pathsep.join([str(ROOT), str(tmp_path)])}
 
