@@ -83,6 +83,10 @@ class Cause(NamedTuple):
     remedy_with: dict[str, str] = {}  # noqa: RUF012
     entry_ids: dict[str, str] = {}  # noqa: RUF012
 
+    def takes_title_of(self, symptom: Cause) -> bool:
+        """Whether a problem with this symptom has the symptom's own title, and so its remedy and its entry."""
+        return self.title_with.get(symptom.name) == symptom.title
+
 
 _READERS = {key: reader(hint) for key, hint in get_type_hints(Cause, include_extras=True).items()}
 _REQUIRED = ("consequence", "title")

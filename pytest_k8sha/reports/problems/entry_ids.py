@@ -52,7 +52,7 @@ def entry_key(problem: Problem) -> EntryKey:
 
     # Replicas that share a node are one entry, whether or not their workloads also lack a spread constraint.
     symptom = cause_named(variant)
-    if cause and symptom and cause.title_with.get(variant) == symptom.title:
+    if cause and symptom and cause.takes_title_of(symptom):
         cause = symptom
         variant = ""
 

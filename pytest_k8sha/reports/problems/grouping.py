@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
+from functools import partial
 
 from pytest_k8sha.core.combined_fix import combine
 from pytest_k8sha.core.model import ObjectRef, Verdict
@@ -115,9 +116,7 @@ def _count_omitted(model: ReportModel) -> dict[int, int]:
 def _roots(groups: dict[str, _Group], order: dict[str, int]) -> Iterable[_Group]:
     """Moves each group of one object under the first group that absorbs it, and returns those that remain."""
     for group in groups.values():
-        group.members.sort(
-            key=lambda member: (member.position, member.finding.name, member.finding.id)
-        )
+        group.members.sort(key=partial(_evidence_order, group.cause))
 
     roots = dict(groups)
     for group in sorted(groups.values(), key=lambda group: order.get(group.cause.name, 0)):
@@ -129,6 +128,18 @@ def _roots(groups: dict[str, _Group], order: dict[str, int]) -> Iterable[_Group]
             if _absorbs(group.cause, name, symptom.members[0].finding):
                 group.symptoms.append(roots.pop(name))
     return roots.values()
+
+
+def _evidence_order(cause: Cause, member: Member) -> tuple[int, bool, str, str]:
+    """Sorts the finding that shows a cause best to the front. Reports quote it as the evidence."""
+    finding = member.finding
+    # For example, a missing audit label of Pod Security says less than a missing enforce label.
+    is_hygiene = _fits_variant(finding, cause.variants.get("hygiene", ()))
+    return member.position, is_hygiene, finding.name, finding.id
+
+
+def _fits_variant(finding: Offender, codes_or_fields: tuple[str, ...]) -> bool:
+    return finding.code in codes_or_fields or finding.location.field in codes_or_fields
 
 
 def _join(roots: list[_Group], by_object: _ByObject) -> list[_Group]:
@@ -242,7 +253,7 @@ def _variant(
     # A variant applies only if it fits every finding, which is unknown for those that the record omits.
     if is_complete:
         for name, marks in cause.variants.items():
-            if all(f.code in marks or f.location.field in marks for f in findings):
+            if all(_fits_variant(finding, marks) for finding in findings):
                 variant = name
                 consequence = Consequence[name.upper()]
 
@@ -265,8 +276,10 @@ def _quoted_finding(groups: list[_Group]) -> Offender | None:
 def _group_in_title(groups: list[_Group], variant: str) -> _Group:
     """Returns the group that the title describes: the root, unless the title is entirely that of a symptom."""
     root = groups[0]
-    template = root.cause.title_with.get(variant)
-    return next((group for group in groups if group.cause.title == template), root)
+    for group in groups:
+        if group.cause.name == variant and root.cause.takes_title_of(group.cause):
+            return group
+    return root
 
 
 def _observation(seen: str, length: int) -> str:

@@ -68,6 +68,18 @@ def test_a_milder_variant_of_an_exposure_is_a_suggestion():
     assert not is_suggestion(failed("TEN-POD-006", of(WEB, "")))
 
 
+def test_the_evidence_of_an_exposure_is_not_its_milder_finding():
+    labels = [f"pod-security.kubernetes.io/{mode}" for mode in ("audit", "enforce", "warn")]
+    findings = []
+    for label in labels:
+        finding = of(WEB, "", location={"field": f"metadata.labels[{label}]"})
+        findings.append(finding | {"subject": label})
+
+    (problem,) = problems(model_of(failed("TEN-POD-006", *findings)))
+
+    assert problem.findings[0].subject == "pod-security.kubernetes.io/enforce"
+
+
 def test_a_deliberate_single_replica_is_a_problem_only_if_it_cannot_come_back():
     deliberate = single(of(WEB, "single-replica", suggestion=True))
     follows = failed("AVL-PLC-002", of(WEB, "no-replica-remains:node"))
