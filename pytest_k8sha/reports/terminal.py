@@ -32,7 +32,7 @@ from pytest_k8sha.reports.overview.notices import Notices
 from pytest_k8sha.reports.overview.priorities import ENTRY, ESSENTIAL, EXPLANATION, status
 from pytest_k8sha.reports.problems import Problem, TodoItem, problems, todo_list
 from pytest_k8sha.reports.problems.problem_headline import count_and_place, problem_headline
-from pytest_k8sha.reports.problems.problem_lookup import requested_checks
+from pytest_k8sha.reports.problems.problem_lookup import is_listed, requested_checks
 from pytest_k8sha.reports.screen import Part, cut, fit, rows
 from pytest_k8sha.reports.totals import Totals
 from pytest_k8sha.reports.whatif import answer, answer_text
@@ -183,7 +183,7 @@ class Overview:
             return []
 
         requested = requested_checks(self.model)
-        items = [i for i in self._items if not i.suggestion or not requested.isdisjoint(i.checks)]
+        items = [item for item in self._items if is_listed(item, requested)]
         return items[:ENTRIES]
 
     def _headline(self) -> str:

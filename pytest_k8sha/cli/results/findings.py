@@ -131,8 +131,8 @@ def findings(
     counted = []
     if not (suggestions or filters.selects_suggestions):
         requested = problem_lookup.requested_checks(model)
-        counted = [p for p in shown if p.suggestion and requested.isdisjoint(p.checks)]
-        shown = [p for p in shown if not p.suggestion or not requested.isdisjoint(p.checks)]
+        counted = [p for p in shown if not problem_lookup.is_listed(p, requested)]
+        shown = [p for p in shown if problem_lookup.is_listed(p, requested)]
 
     for line in _lines(shown):
         console.say(line)

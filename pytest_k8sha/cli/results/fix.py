@@ -137,7 +137,7 @@ def _without_suggestions(
     from pytest_k8sha.reports.problems import problem_lookup
 
     checks = problem_lookup.requested_checks(model) | {name.upper() for name in references}
-    wanted = {p.id for p in problems if not p.suggestion or not checks.isdisjoint(p.checks)}
+    wanted = {p.id for p in problems if problem_lookup.is_listed(p, checks)}
     for reference in references:
         matches = problem_lookup.matching(reference, problems)
         if all(problem.suggestion for problem in matches):

@@ -68,7 +68,7 @@ class Entries:
         start = [*heading, *wrap(title, f"{number:>2}. ", limit=4, suffix=label)]
         finding = item.problems[0].findings[0]
         observed = ": ".join(filter(None, [finding.subject, finding.seen]))
-        limit = releases.FINDING_ROWS if releases.were_tested(self.model) else 3
+        limit = releases.finding_rows(self.model, default=3)
         evidence = wrap(f"{finding.check}: {observed}", _INDENT, limit=limit)
         if item.cause in EXPLAINED_BY and title.endswith(finding.cause):
             evidence = []  # the title quotes it already

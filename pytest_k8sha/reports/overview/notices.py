@@ -38,9 +38,8 @@ class Notices:
         With ``only_errors``, an inconclusive check is named only if it did not run to its end.
         """
         yield from self._limits_of_run()
-        if releases.were_tested(self.model):
-            inconclusive_rows = releases.FINDING_ROWS
-        yield from self._inconclusive(inconclusive_rows, only_errors=only_errors)
+        rows = releases.finding_rows(self.model, default=inconclusive_rows)
+        yield from self._inconclusive(rows, only_errors=only_errors)
         yield from self._not_evaluated()
         yield from self._not_rehearsed()
 

@@ -22,6 +22,11 @@ def were_tested(model: ReportModel) -> bool:
     return any(result.tables.get(STEPS) for result in model.results)
 
 
+def finding_rows(model: ReportModel, default: int) -> int:
+    """Returns how many rows of the terminal one finding may take."""
+    return FINDING_ROWS if were_tested(model) else default
+
+
 def notice(model: ReportModel) -> str:
     """Returns what limits the results of all releases, such as simulated nodes; empty if nothing does."""
     for result in model.results:

@@ -11,7 +11,7 @@ from pytest_k8sha.reports.problems.entry_ids import entry_key
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import ReportModel
-    from pytest_k8sha.reports.problems import Problem
+    from pytest_k8sha.reports.problems import Problem, TodoItem
 
 
 def matching(reference: str, problems: Iterable[Problem]) -> list[Problem]:
@@ -24,6 +24,11 @@ def requested_checks(model: ReportModel) -> set[str]:
     """Returns the checks that the user ran by id. Their suggestions are listed like problems."""
     runs = {run.id for run in model.runs if run.selected_by_id}
     return {result.name for result in model.results if result.run in runs}
+
+
+def is_listed(entry: Problem | TodoItem, requested: set[str]) -> bool:
+    """Whether it is listed by default: a problem always is, and a suggestion if one of its checks was requested."""
+    return not entry.suggestion or not requested.isdisjoint(entry.checks)
 
 
 def unknown(
