@@ -205,6 +205,30 @@ def runs_in(self: Any, container: Any) -> Any:
     return _current("rules.workloads.scaling.singletons").runs_in(self, container)
 
 
+def declaration(
+    init: Any,
+    self: Any,
+    function: Any,
+    rules: Any,
+    kinds: Any,
+    images: Any,
+    files: Any,
+    is_for_set: Any = False,  # noqa: FBT002 - the earlier signature
+) -> None:
+    init(self, function, rules, kinds, images, files)
+    vars(self)["_is_for_set"] = is_for_set
+
+
+def _is_for_set(self: Any) -> bool:
+    from inspect import unwrap  # slow to import
+
+    built_in = _current("rules.lint.rule_runner")._SET_RULES  # noqa: SLF001 - it has replaced the field
+    return vars(self)["_is_for_set"] or unwrap(self.function) in map(unwrap, built_in)
+
+
+declaration_is_for_set = property(_is_for_set)
+
+
 def rule_with_scope(rule: Any, applied: Any, scope: Any) -> Any:
     return rule(_current("rules.lint.whole_set").WholeSet(applied, scope))
 

@@ -36,6 +36,10 @@ MEMBERS = {
             for name in ("obj", "path", "container", "node", "at_line")
         },
     },
+    "rules.lint.declarations": {
+        "Declaration.__init__": ":declaration",
+        "Declaration.is_for_set": ":declaration_is_for_set",
+    },
     "rules.lint.engine.finding": {"FieldPath.source": ":field_path_source"},
     "disaster_recovery.databases.concurrent_writes": {
         "ConcurrentWrites.await_heard": "await_answers"

@@ -26,6 +26,10 @@ NAMES = {
         "duration": "core.plan_file:duration",
     },
     "rules.check_index": {"bundled_test": "_compat.bundled_test:bundled_test"},
+    "rules.lint.declarations": {"set_rule": "_compat.declarations:set_rule"},
+    "rules.lint.for_systems.network_addons": {"release_rule": "_compat.declarations:release_rule"},
+    "systems.helm.upgrades.checks": {"release_check": "_compat.declarations:release_check"},
+    "suites.failover.federation_trials": {"trial": "_compat.declarations:trial"},
     "faults.chaos.abort": {
         "ByHand": "ManualAbort",
         "LATE": "MAX_SAMPLE_DELAY",

@@ -41,8 +41,6 @@ class Declaration:
     kinds: tuple[tuple[str, str], ...]
     images: tuple[str, ...]
     files: ConfigFormat | TextFormat | str
-    is_for_set: bool = False
-    """Whether `set_rule` declared it."""
 
 
 def lint_rule(
@@ -76,17 +74,6 @@ def lint_rule(
             )
 
         vars(function)["lint_rule"] = declaration
-        return function
-
-    return decorate
-
-
-def set_rule(*rules: Rule, reads: str) -> Callable[[F], F]:
-    """Declares a built-in function that compares several objects, and so is called once with a `WholeSet`. ``reads``
-    describes its input for the rule reference."""
-
-    def decorate(function: F) -> F:
-        vars(function)["lint_rule"] = Declaration(function, rules, (), (), reads, is_for_set=True)
         return function
 
     return decorate

@@ -1,7 +1,7 @@
 """Applies the lint rules to a set of manifests, and gives each finding its file and line.
 
-The declaration of a rule says what it is called with: each container, each object of a kind, a configuration file, or
-the whole set. See `declarations`.
+The declaration of a rule says what it is called with: each container, each object of a kind, or a configuration file.
+See `declarations`. The rules that get the whole set are listed here.
 """
 
 from __future__ import annotations
@@ -25,7 +25,6 @@ from pytest_k8sha.rules.lint.containers import (
     shell_syntax,
 )
 from pytest_k8sha.rules.lint.containers.pods import Container, Pod, Scope
-from pytest_k8sha.rules.lint.declarations import declared_in
 from pytest_k8sha.rules.lint.engine.finding import LintFinding, Rule, source_of
 from pytest_k8sha.rules.lint.for_systems import text_files
 from pytest_k8sha.rules.lint.for_systems.config_files import lint_config_map
@@ -58,7 +57,6 @@ _CONTAINER_MODULES = (
     probe_ports,
     memory,
 )
-_SET_MODULES = (limits, peers, scripts, new_pods, duplicates)
 BUILT_IN = LintRules.of(
     *_CONTAINER_MODULES,
     limits,
@@ -71,7 +69,17 @@ BUILT_IN = LintRules.of(
     duplicates,
 )
 CONTAINER_RULES = BUILT_IN.containers
-_SET_RULES = [each.function for each in declared_in(*_SET_MODULES) if each.is_for_set]
+
+_SET_RULES = (
+    limits.refused_pods,
+    peers.service_ports,
+    peers.separate_selectors,
+    scripts.replaced_variables,
+    new_pods.rejected_by_kubelet,
+    new_pods.denied_by_policies,
+    duplicates.defined_twice,
+)
+"""The rules that compare several objects. Each is called once, with the `WholeSet`."""
 
 
 @dataclass(frozen=True)

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class WholeSet:
-    """The input of a `set_rule`: the manifests that are deployed together."""
+    """The manifests that are deployed together. `rule_runner` lists the rules that get them."""
 
     applied: ManifestSet
     scope: Scope

@@ -150,6 +150,42 @@ def combine(problems: Iterable[str], remedy: str) -> list[Problem]:
     return [combined] if messages else []
 
 
+def evaluate_object(
+    obj: Object,
+    find_problems: Callable[[Object], Iterable[str] | None],
+    rule: str = "",
+    build_fix: Callable[[Object, Problem], Fix | None] | None = None,
+) -> list[Finding]:
+    """Returns one failed result for each problem of the object, or one passed result.
+
+    If ``find_problems`` raises `NotEvaluated`, the object is skipped. Any other error makes the object inconclusive:
+    the linter has no schema for custom resources, so a field can be missing or have any type.
+    """
+    results = []
+    try:
+        for message in find_problems(obj) or ():
+            problem = message if isinstance(message, Problem) else Problem(message)
+            finding = Finding.failed(
+                obj,
+                str(problem),
+                rule=rule,
+                remedy=problem.remedy,
+                field=problem.field,
+                code=problem.code,
+            )
+            results.append(replace(finding, fix=fix_for(obj, problem, build_fix)))
+    except NotEvaluated as reason:
+        results.append(Finding.skipped(obj, str(reason)))
+    except Exception as error:  # noqa: BLE001 - one malformed object must not hide the findings of the others
+        # These two name a field or a type. Any other error may quote a value.
+        detail = error if isinstance(error, KeyError | AttributeError) else redact_text(error)
+        results.append(
+            Finding.inconclusive(obj, f"the check raised {type(error).__name__}: {detail}")
+        )
+
+    return results or [Finding.passed(obj, "no problems found", rule=rule)]
+
+
 @dataclass(frozen=True)
 class ResourceRule:
     """The function of a `resource_check`, with the kind that it applies to."""
@@ -162,34 +198,7 @@ class ResourceRule:
     def evaluate(
         self, obj: Object, build_fix: Callable[[Object, Problem], Fix | None] | None = None
     ) -> list[Finding]:
-        """Returns one failed result for each problem of the object, or one passed result.
-
-        If the function raises `NotEvaluated`, the object is skipped. Any other error makes the object inconclusive:
-        the linter has no schema for custom resources, so a field can be missing or have any type.
-        """
-        results = []
-        try:
-            for message in self.problems(obj) or ():
-                problem = message if isinstance(message, Problem) else Problem(message)
-                finding = Finding.failed(
-                    obj,
-                    str(problem),
-                    rule=self.rule,
-                    remedy=problem.remedy,
-                    field=problem.field,
-                    code=problem.code,
-                )
-                results.append(replace(finding, fix=fix_for(obj, problem, build_fix)))
-        except NotEvaluated as reason:
-            results.append(Finding.skipped(obj, str(reason)))
-        except Exception as error:  # noqa: BLE001 - one malformed object must not hide the findings of the others
-            # These two name a field or a type. Any other error may quote a value.
-            detail = error if isinstance(error, KeyError | AttributeError) else redact_text(error)
-            results.append(
-                Finding.inconclusive(obj, f"the check raised {type(error).__name__}: {detail}")
-            )
-
-        return results or [Finding.passed(obj, "no problems found", rule=self.rule)]
+        return evaluate_object(obj, self.problems, self.rule, build_fix)
 
 
 def resource_check(

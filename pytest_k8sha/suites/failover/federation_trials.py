@@ -38,12 +38,6 @@ REPLICAS_PER_WEIGHT = 2
 REBALANCE_INTERVAL = 10.0
 """Seconds between requests to rebalance. One that comes before the engine has readmitted a cluster has no effect."""
 
-trial = partial(check, controls=CHANGE_CONTROLS, clusters=3)
-
-_placement_check = partial(
-    trial, impact="exercise", causes=[Cause("federation-does-not-follow-placement")]
-)
-
 
 def _judge_each(
     judge: Judge, sample: Sample, step: str, lacks: Callable[[str], str], began: float, code: str
@@ -81,12 +75,16 @@ def _share_problem(sample: Sample, cluster: str) -> str:
     return sample.miscount(REPLICAS_PER_WEIGHT * (sample.placement.weights or {})[cluster], cluster)
 
 
-@_placement_check(
+@check(
     "FLT-FED-001",
     "Objects reach exactly the chosen clusters, with their overrides, in time",
     severity="high",
+    impact="exercise",
     why="A cluster that is left out cannot take over, and one that keeps an object serves what it should not.",
     remedy="Check that the hub lists the cluster as ready and without taints, and that no other policy overrides it.",
+    controls=CHANGE_CONTROLS,
+    clusters=3,
+    causes=[Cause("federation-does-not-follow-placement")],
 )
 def check_placement(federation_engine: FederationEngine, judge: Judge) -> None:
     """The check passes if the objects reach the chosen members with their overrides, and no other,
@@ -112,12 +110,16 @@ def check_placement(federation_engine: FederationEngine, judge: Judge) -> None:
                     )
 
 
-@_placement_check(
+@check(
     "FLT-FED-002",
     "Replicas follow the weights of the clusters",
     severity="high",
+    impact="exercise",
     why="A cluster with fewer replicas than its share of the traffic is overloaded.",
     remedy="Check that the cluster is ready and has room, and that no other policy or autoscaler sets the replicas.",
+    controls=CHANGE_CONTROLS,
+    clusters=3,
+    causes=[Cause("federation-does-not-follow-placement")],
 )
 def check_weights(federation_engine: FederationEngine, judge: Judge) -> None:
     """The check passes if each member has exactly its share of ready replicas, also after the weights
@@ -196,13 +198,15 @@ def _rebalance(sample: Sample) -> Arrival:
     return sample.wait(lacks, clock.now())
 
 
-@trial(
+@check(
     "FLT-FED-003",
     "When a member is lost, all replicas are ready in the other clusters within the RTO",
     severity="critical",
     impact="disrupt",
     why="Otherwise the service runs without that cluster's share of the replicas until the cluster is back.",
     remedy="Enable the engine's failover, shorten its health checks, and leave room in the other clusters.",
+    controls=CHANGE_CONTROLS,
+    clusters=3,
     causes=[Cause("federation-does-not-survive-loss")],
 )
 def check_member_loss(member_loss: MemberLoss, judge: Judge) -> None:
@@ -217,13 +221,15 @@ def check_member_loss(member_loss: MemberLoss, judge: Judge) -> None:
     judge_time(judge, subject, member_loss.moved, member_loss.rto, "no-failover", remedy=remedy)
 
 
-@trial(
+@check(
     "FLT-FED-004",
     "When a lost member returns, the total is right and the weights can be restored",
     severity="high",
     impact="disrupt",
     why="Replicas that stay in the returned cluster run twice, and a cluster that is not readmitted takes no load.",
     remedy="Check that the hub lists the cluster as ready again, and has removed the taints that it added.",
+    controls=CHANGE_CONTROLS,
+    clusters=3,
     causes=[Cause("federation-does-not-survive-loss")],
 )
 def check_member_return(member_loss: MemberLoss, judge: Judge) -> None:
@@ -242,12 +248,16 @@ def check_member_return(member_loss: MemberLoss, judge: Judge) -> None:
         judge_time(judge, subject, arrival, member_loss.within, f"wrong-{step}")
 
 
-@_placement_check(
+@check(
     "FLT-FED-005",
     "The engine undoes a change that is made directly in a member",
     severity="medium",
+    impact="exercise",
     why="Otherwise a manual change stays in one cluster, and shows only after a failover.",
     remedy="Enable the engine's correction of drift, and check which fields it is configured to leave to the members.",
+    controls=CHANGE_CONTROLS,
+    clusters=3,
+    causes=[Cause("federation-does-not-follow-placement")],
 )
 def check_drift(federation_engine: FederationEngine, judge: Judge) -> None:
     """The check passes if an edit and a deletion in a member are undone within `propagation.within`.
@@ -283,13 +293,15 @@ def check_drift(federation_engine: FederationEngine, judge: Judge) -> None:
             )
 
 
-@trial(
+@check(
     "FLT-FED-006",
     "The members keep their workloads and replace pods while the hub is down",
     severity="critical",
     impact="disrupt",
     why="A hub that its members depend on is a single point of failure for all of them.",
     remedy="Read the events of the ReplicaSet, and remove what the member needs from the hub, such as a webhook.",
+    controls=CHANGE_CONTROLS,
+    clusters=3,
     causes=[Cause("federation-does-not-survive-loss")],
 )
 def check_hub_loss(federation_engine: FederationEngine, judge: Judge) -> None:
@@ -348,12 +360,16 @@ def check_hub_loss(federation_engine: FederationEngine, judge: Judge) -> None:
                 judge.failed(ClusterSubject(name), seen=observation, code="recreated")
 
 
-@_placement_check(
+@check(
     "FLT-FED-007",
     "An exported Service has its current endpoints in the other clusters",
     severity="high",
+    impact="exercise",
     why="Clients in another cluster otherwise reach no pod, or pods that no longer exist.",
     remedy="Check the engine's controllers for ServiceExport, ServiceImport and EndpointSlice.",
+    controls=CHANGE_CONTROLS,
+    clusters=3,
+    causes=[Cause("federation-does-not-follow-placement")],
 )
 def check_discovery(federation_engine: FederationEngine, judge: Judge) -> None:
     """The check passes if a Service that one member exports has the addresses of its ready pods in

@@ -11,7 +11,7 @@ from pytest_k8sha.rules.lint.for_systems.network_addons import (
     NOT_REDUNDANT,
     REJECTED,
     RELEASE_KINDS,
-    release_rule,
+    inline_values,
     unknown_fields,
     value_of,
 )
@@ -161,7 +161,8 @@ def value_mistakes(at: FieldPath, _: Scope) -> Iterator[Finding]:
 
 @lint_rule(REJECTED, NOT_REDUNDANT, BAD_POOL, NO_ROUTES, kinds=RELEASE_KINDS)
 def _release(release: Object, scope: Scope) -> Iterable[Finding]:
-    return release_rule("tigera-operator", value_mistakes)(release, scope)
+    for values in inline_values(release, "tigera-operator"):
+        yield from value_mistakes(values, scope)
 
 
 def _installation_spec(at: FieldPath) -> Iterator[Finding]:

@@ -20,7 +20,7 @@ from pytest_k8sha.rules.lint.for_systems.network_addons import (
     NOT_SHARED,
     REJECTED,
     RELEASE_KINDS,
-    release_rule,
+    inline_values,
     value_of,
 )
 from pytest_k8sha.systems.cilium.settings import Settings, agent_mistakes, identity_mistakes
@@ -112,7 +112,8 @@ def _explicit_settings(values: Object) -> dict[str, str]:
 
 @lint_rule(*_RULES, kinds=RELEASE_KINDS)
 def _release(release: Object, scope: Scope) -> Iterable[Finding]:
-    return release_rule("cilium", value_mistakes)(release, scope)
+    for values in inline_values(release, "cilium"):
+        yield from value_mistakes(values, scope)
 
 
 CONFIG_FORMATS = formats_in(__name__)

@@ -40,32 +40,42 @@ SYNCED = (
 )
 REQUIRES = [f"kind:serviceintentions.{GROUP}"]
 
-_entry_check = partial(
-    resource_check, api_version=API_VERSION, remedy="Correct the field that the finding names."
-)
 
-check_intentions = _entry_check(
+@resource_check(
     "TEN-CON-001",
     "Every Consul ServiceIntentions is valid",
+    api_version=API_VERSION,
     kind="ServiceIntentions",
-    plural="serviceintentions",
     severity="high",
     why="Consul rejects the whole entry, so the service keeps its earlier intentions or the default policy.",
+    remedy="Correct the field that the finding names.",
+    plural="serviceintentions",
     causes=[
         Cause("consul-intentions-invalid", "exposed", "{object} {is|are} not valid for Consul")
     ],
-)(entries.intention_problems)
+)
+def check_intentions(intentions: Object) -> Iterator[Problem]:
+    """The check fails for:
 
-_check = partial(check, impact="observe", controls=NETWORK_CONTROLS, requires=REQUIRES)
+    - an entry without a source, and a source that has no name or is listed twice;
+    - a source with both `action` and `permissions`, or with neither a valid `action` nor
+      `permissions`;
+    - `permissions` for the destination `*`;
+    - a permission without a valid action, or with several paths, a relative path or an unknown
+      method.
+    """
+    yield from entries.intention_problems(intentions)
 
 
-@_entry_check(
+@resource_check(
     "TEN-CON-002",
     "No Consul intention allows every service to reach every other",
+    api_version=API_VERSION,
     kind="ServiceIntentions",
-    plural="serviceintentions",
     severity="medium",
     why="Such an intention overrides a default policy that denies, for every tenant.",
+    remedy="Correct the field that the finding names.",
+    plural="serviceintentions",
     causes=[
         Cause("consul-allows-all", "exposed", "{object} {lets|let} every service reach every other")
     ],
@@ -88,43 +98,70 @@ def check_wildcard(intentions: Object) -> Iterator[Problem]:
             )
 
 
-check_resolvers = _entry_check(
+@resource_check(
     "FLT-CON-001",
     "Every Consul ServiceResolver is valid, and its failover leads to other instances",
+    api_version=API_VERSION,
     kind="ServiceResolver",
     severity="high",
     why="A failover is not used until the local instances have failed.",
+    remedy="Correct the field that the finding names.",
     causes=[
         Cause("consul-routing-invalid", "loss", "{object} {does|do} not route traffic as intended")
     ],
-)(entries.resolver_problems)
+)
+def check_resolvers(resolver: Object) -> Iterator[Problem]:
+    """The check fails when a ServiceResolver:
 
-check_splitters = _entry_check(
+    - names a subset that it does not define;
+    - has a failover without a target, or one that leads only to the failed instances;
+    - sets fields that exclude each other, such as `redirect` and `failover`.
+    """
+    yield from entries.resolver_problems(resolver)
+
+
+@resource_check(
     "FLT-CON-002",
     "The weights of every Consul ServiceSplitter add up to 100",
+    api_version=API_VERSION,
     kind="ServiceSplitter",
     severity="high",
     why="Consul rejects the entry, so traffic keeps its earlier shares.",
+    remedy="Correct the field that the finding names.",
     causes=[Cause("consul-routing-invalid")],
-)(entries.splitter_problems)
+)
+def check_splitters(splitter: Object) -> Iterator[Problem]:
+    """The check also fails when two splits have the same destination."""
+    yield from entries.splitter_problems(splitter)
 
-check_exports = _entry_check(
+
+@resource_check(
     "FLT-CON-003",
     "Every service that Consul exports has valid consumers",
+    api_version=API_VERSION,
     kind="ExportedServices",
-    plural="exportedservices",
     severity="high",
     why="A peer cannot fail over to a service that is not exported to it.",
+    remedy="Correct the field that the finding names.",
+    plural="exportedservices",
     causes=[Cause("consul-routing-invalid")],
-)(entries.export_problems)
+)
+def check_exports(exports: Object) -> Iterator[Problem]:
+    """Each service needs at least one consumer. Each consumer must name exactly one `peer`, `partition`
+    or `samenessGroup`, which cannot be `*`.
+    """
+    yield from entries.export_problems(exports)
 
 
-@_check(
+@check(
     "FLT-CON-004",
     "Every config entry and peering has reached Consul",
     severity="high",
+    impact="observe",
     why="Kubernetes stores an entry that Consul's servers refuse. It looks applied, and has no effect.",
     remedy="Correct what the condition Synced reports; the connect injector retries by itself.",
+    controls=NETWORK_CONTROLS,
+    requires=REQUIRES,
     causes=[Cause("consul-not-synced", "broken", "{object} {has|have} not reached Consul")],
 )
 def check_synced(cluster: Cluster, judge: Judge) -> None:
@@ -151,12 +188,15 @@ def check_synced(cluster: Cluster, judge: Judge) -> None:
             judge.inconclusive(obj, "the connect injector has not reported whether it is synced")
 
 
-@_check(
+@check(
     "FLT-CON-005",
     "Consul has two ready mesh gateways if traffic to other clusters needs them",
     severity="high",
+    impact="observe",
     why="All traffic to peers and other datacenters passes the mesh gateways.",
     remedy="Set meshGateway.enabled to true and meshGateway.replicas to 2 in the Helm values.",
+    controls=NETWORK_CONTROLS,
+    requires=REQUIRES,
     causes=[
         Cause("consul-gateway-not-redundant", "maintenance", "{object} {is|are} not redundant")
     ],

@@ -39,15 +39,7 @@ def _conflicts(value: Object, pairs: tuple[tuple[str, str], ...], field: str) ->
 
 
 def intention_problems(intentions: Object) -> Iterator[Problem]:
-    """The check fails for:
-
-    - an entry without a source, and a source that has no name or is listed twice;
-    - a source with both `action` and `permissions`, or with neither a valid `action` nor
-      `permissions`;
-    - `permissions` for the destination `*`;
-    - a permission without a valid action, or with several paths, a relative path or an unknown
-      method.
-    """
+    """Yields the invalid fields of a ServiceIntentions."""
     sources = intentions["spec"].get("sources") or []
     identities = set()
     if not sources:
@@ -113,12 +105,7 @@ def _permission_problems(permission: Object, field: str) -> Iterator[Problem]:
 
 
 def resolver_problems(resolver: Object) -> Iterator[Problem]:
-    """The check fails when a ServiceResolver:
-
-    - names a subset that it does not define;
-    - has a failover without a target, or one that leads only to the failed instances;
-    - sets fields that exclude each other, such as `redirect` and `failover`.
-    """
+    """Yields the invalid fields of a ServiceResolver."""
     spec = resolver.get("spec") or {}
     name = resolver["metadata"]["name"]
     subsets = spec.get("subsets") or {}
@@ -162,7 +149,7 @@ def resolver_problems(resolver: Object) -> Iterator[Problem]:
 
 
 def splitter_problems(splitter: Object) -> Iterator[Problem]:
-    """The check also fails when two splits have the same destination."""
+    """Yields the invalid fields of a ServiceSplitter."""
     splits = splitter["spec"].get("splits") or []
     total = sum(split.get("weight") or 0 for split in splits)
     if round(total, 2) != 100:
@@ -181,9 +168,7 @@ def splitter_problems(splitter: Object) -> Iterator[Problem]:
 
 
 def export_problems(exports: Object) -> Iterator[Problem]:
-    """Each service needs at least one consumer. Each consumer must name exactly one `peer`, `partition`
-    or `samenessGroup`, which cannot be `*`.
-    """
+    """Yields the invalid fields of an ExportedServices."""
     # The base of a kustomization may have none.
     services = (exports.get("spec") or {}).get("services") or []
     for index, service in enumerate(services):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.quantity import parse
@@ -17,7 +17,7 @@ from pytest_k8sha.extension import (
     resource_check,
     value_at,
 )
-from pytest_k8sha.rules.workloads.resource_checks import ResourceRule
+from pytest_k8sha.rules.workloads.resource_checks import evaluate_object
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.systems.hnc import API_VERSION, GROUP
@@ -117,23 +117,21 @@ def check_hierarchies(judge: Judge, cluster: Cluster) -> None:
         for namespace in cluster.snapshot.current("v1", "Namespace")
     }
     served = {kind.kind for kind in cluster.kinds if kind.group == GROUP}
-    rules = [
-        ResourceRule(
-            API_VERSION, "HierarchyConfiguration", lambda obj: hierarchy_problems(obj, labels)
-        ),
-        ResourceRule(API_VERSION, "SubnamespaceAnchor", anchor_problems),
-        ResourceRule(API_VERSION, QUOTA, quota_problems),
-    ]
-    listed = (
-        (r, obj)
-        for r in rules
-        if r.kind in served
-        for obj in cluster.resource(API_VERSION, r.kind).list()
-    )
-    objects = [(rule, obj) for rule, obj in listed if not is_being_deleted(obj)]
+    rules: dict[str, Callable[[Object], Iterator[Problem]]] = {
+        "HierarchyConfiguration": lambda obj: hierarchy_problems(obj, labels),
+        "SubnamespaceAnchor": anchor_problems,
+        QUOTA: quota_problems,
+    }
+
+    objects = []
+    for kind in rules:
+        if kind in served:
+            listed = cluster.resource(API_VERSION, kind).list()
+            objects += [(kind, obj) for obj in listed if not is_being_deleted(obj)]
+
     require(objects, "HierarchyConfiguration")
-    for rule, obj in objects:
-        judge.add(rule.evaluate(obj))
+    for kind, obj in objects:
+        judge.add(evaluate_object(obj, rules[kind]))
 
 
 def hierarchy_problems(

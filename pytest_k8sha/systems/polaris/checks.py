@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import SystemAbsent
 from pytest_k8sha.extension import Cause, ObjectRef, Problem, Scope, check, value_at
 from pytest_k8sha.rules.tenancy.admission_rules import API
-from pytest_k8sha.rules.workloads.resource_checks import ResourceRule
+from pytest_k8sha.rules.workloads.resource_checks import evaluate_object
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.systems.polaris import WEBHOOK, lint_rules
 
@@ -82,7 +82,7 @@ def _installation(cluster: Cluster, namespace: str | None) -> Scope:
 
 def _report(judge: Judge, obj: Object, mistakes: Iterable[Finding]) -> None:
     problems = (Problem(mistake.seen, mistake.code, remedy=mistake.remedy) for mistake in mistakes)
-    judge.add(ResourceRule(obj["apiVersion"], obj["kind"], lambda _: problems).evaluate(obj))
+    judge.add(evaluate_object(obj, lambda _: problems))
 
 
 CHECKS = [check_webhook]

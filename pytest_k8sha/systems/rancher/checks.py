@@ -23,7 +23,7 @@ from pytest_k8sha.extension import (
     resource_check,
     value_at,
 )
-from pytest_k8sha.rules.workloads.resource_checks import ResourceRule
+from pytest_k8sha.rules.workloads.resource_checks import evaluate_object
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.systems.rancher import API_VERSION, GROUP, QUOTA_LABEL
@@ -186,9 +186,8 @@ def check_namespaces(judge: Judge, cluster: Cluster) -> None:
         judge.skipped("the quotas of the projects", reason)
 
     problems_of = partial(_namespace_problems, projects=projects, quotas=quotas)
-    rule = ResourceRule("v1", "Namespace", problems_of)
     for namespace in namespaces:
-        judge.add(rule.evaluate(namespace))
+        judge.add(evaluate_object(namespace, problems_of))
 
     for project_id, project in projects.items():
         members = set()
@@ -196,8 +195,7 @@ def check_namespaces(judge: Judge, cluster: Cluster) -> None:
             if annotations_of(namespace).get(PROJECT) == project_id:
                 members.add(name_of(namespace))
         shares = [quota for quota in quotas if quota["metadata"]["namespace"] in members]
-        rule = ResourceRule(API_VERSION, "Project", partial(_overdrawn, quotas=shares))
-        judge.add(rule.evaluate(project))
+        judge.add(evaluate_object(project, partial(_overdrawn, quotas=shares)))
 
 
 def _namespace_problems(

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.workloads.resource_checks import ResourceRule
+from pytest_k8sha.rules.workloads.resource_checks import evaluate_object
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Finding
@@ -22,7 +22,7 @@ def redundancy(manifests: Manifests) -> Iterator[Finding]:
             # The linter calls this function for every input, and few have Ceph.
             from pytest_k8sha.systems.rook.redundancy import spec_problems
 
-            for finding in ResourceRule(obj["apiVersion"], kind, spec_problems).evaluate(obj):
+            for finding in evaluate_object(obj, spec_problems):
                 remedy = (
                     finding.remedy
                     or "run three monitors and two managers, and keep three copies in each pool"

@@ -19,7 +19,7 @@ from pytest_k8sha.rules.lint.containers.pods import (
     Script,
 )
 from pytest_k8sha.rules.lint.containers.shell import SHELLS
-from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule, set_rule
+from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule, Severity
 from pytest_k8sha.rules.lint.for_systems import mistakes
 from pytest_k8sha.rules.lint.for_systems.system_rules import catalogue, image_of
@@ -87,7 +87,7 @@ _ASSIGNED = re.compile(
 _SHELL_VARIABLE = re.compile(r"(?<!\$)\$\{?([A-Za-z_]\w*)")
 
 
-@set_rule(UNDEFINED, reads="the scripts that a Flux Kustomization with postBuild applies")
+@lint_rule(UNDEFINED, files="the scripts that a Flux Kustomization with postBuild applies")
 def replaced_variables(whole_set: WholeSet) -> Iterator[Finding]:
     """Reports a script's own variable that is written as ``${NAME}``. Flux replaces that before the script runs."""
     for manifest in whole_set.applied.manifests:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Collection, Iterator
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
@@ -147,15 +147,11 @@ def value_of(at: FieldPath) -> Any:
     return value_at(at.obj, ".".join(map(str, at.path)))
 
 
-def release_rule(chart: str, rule: Callable[[FieldPath, Scope], Iterable[Finding]]) -> ObjectRule:
-    """Returns a rule for releases, which applies ``rule`` to the inline values of a chart."""
-
-    def apply(release: Object, scope: Scope) -> Iterator[Finding]:
-        for name, values in INLINE_VALUES.items():
-            if value_at(release, name) == chart and isinstance(value_at(release, values), dict):
-                yield from rule(FieldPath(release, tuple(values.split("."))), scope)
-
-    return apply
+def inline_values(release: Object, chart: str) -> Iterator[FieldPath]:
+    """Yields the location of the Helm values in a release, if it installs this chart."""
+    for name, values in INLINE_VALUES.items():
+        if value_at(release, name) == chart and isinstance(value_at(release, values), dict):
+            yield FieldPath(release, tuple(values.split(".")))
 
 
 def container_of(workload: Object, scope: Scope, name: str) -> Container | None:

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.objects import annotations_of
-from pytest_k8sha.rules.lint.declarations import set_rule
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.relations.evaluation import CLAIMED_TWICE
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.whole_set import WholeSet
 
 
-@set_rule(CLAIMED_TWICE, reads="the names of all objects")
+@lint_rule(CLAIMED_TWICE, files="the names of all objects")
 def defined_twice(whole_set: WholeSet) -> Iterator[Finding]:
     """Reports two different objects with one name, as when a chart cuts long names off. Those of two files are
     alternatives, and are linted separately."""

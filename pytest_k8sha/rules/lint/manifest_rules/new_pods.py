@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.objects import value_at
-from pytest_k8sha.rules.lint.declarations import set_rule
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.tenants.limits import REJECTED
 from pytest_k8sha.rules.workloads.restarts import kubelet
 from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.whole_set import WholeSet
 
 
-@set_rule(REJECTED, reads="security contexts")
+@lint_rule(REJECTED, files="security contexts")
 def rejected_by_kubelet(whole_set: WholeSet) -> Iterator[Finding]:
     """Reports what AVL-STA-006 finds without nodes."""
     for pod in whole_set.scope.pods:
@@ -31,7 +31,7 @@ def rejected_by_kubelet(whole_set: WholeSet) -> Iterator[Finding]:
                 yield REJECTED.failed(finding.code, at, finding.seen, finding.remedy)
 
 
-@set_rule(REJECTED, reads="ValidatingAdmissionPolicies")
+@lint_rule(REJECTED, files="ValidatingAdmissionPolicies")
 def denied_by_policies(whole_set: WholeSet) -> Iterator[Finding]:
     """Reports what AVL-STA-005 finds. It is a warning, because defaults and webhooks change a pod before that."""
     scope = whole_set.scope

@@ -16,7 +16,7 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
 from pytest_k8sha.core.kubernetes.quantity import is_quantity, parse
 from pytest_k8sha.core.kubernetes.quota_scopes import scopes_of
-from pytest_k8sha.rules.lint.declarations import lint_rule, set_rule
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.workloads.admission import pod_quotas
 from pytest_k8sha.rules.workloads.restarts import next_pods, resource_bounds
@@ -220,8 +220,8 @@ def pod_security(namespace: Object, _: Scope) -> Iterator[Finding]:
         )
 
 
-@set_rule(
-    REJECTED, reads="pod templates, with their Namespace and its ResourceQuotas and LimitRanges"
+@lint_rule(
+    REJECTED, files="pod templates, with their Namespace and its ResourceQuotas and LimitRanges"
 )
 def refused_pods(whole_set: WholeSet) -> Iterator[Finding]:
     """Reports the pods that their namespace's Pod Security level, LimitRanges or ResourceQuotas reject.

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.kubernetes.selectors import required_labels, selects
-from pytest_k8sha.rules.lint.declarations import lint_rule, set_rule
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.relations.paths import Field, find
 from pytest_k8sha.rules.workloads.workload import Workload, long_running
@@ -66,7 +66,7 @@ def policy_mistakes(spec: Object, at: FieldPath, scope: Scope) -> Iterator[Findi
     yield from _dns_protocols(spec, at, scope)
 
 
-@set_rule(PEERS, reads="the Services of the pods that a NetworkPolicy selects")
+@lint_rule(PEERS, files="the Services of the pods that a NetworkPolicy selects")
 def service_ports(whole_set: WholeSet) -> Iterator[Finding]:
     """Reports a rule that allows the port of a Service. A policy sees only the port that the Service translates it to.
 
@@ -110,7 +110,7 @@ def _namespaces_of(peer: Object, policy: Object, whole_set: WholeSet) -> list[st
     ]
 
 
-@set_rule(PEERS, reads="the pods of a NetworkPolicy's namespace")
+@lint_rule(PEERS, files="the pods of a NetworkPolicy's namespace")
 def separate_selectors(whole_set: WholeSet) -> Iterator[Finding]:
     """Reports a podSelector that selects nothing, and was probably meant for the namespaceSelector beside it."""
     applied = whole_set.applied

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.reports.overview import releases as tables
@@ -26,8 +25,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.systems.helm.upgrades.history import History
-
-release_check = partial(check, severity="high", impact="exercise", controls=REDUNDANCY)
 
 
 def record(
@@ -89,11 +86,14 @@ def _record_tables(judge: Judge, histories: list[History]) -> None:
         judge.table(tables.NOTES, remarks)
 
 
-@release_check(
+@check(
     "AVL-REL-001",
     "Helm installs, upgrades, rolls back and uninstalls the release",
+    severity="high",
+    impact="exercise",
     why="A failed upgrade leaves a mix of old and new objects, and blocks every later change to the release.",
     remedy="Correct the template or the value that the message names.",
+    controls=REDUNDANCY,
     causes=[
         Cause("release-refused", "maintenance", "The API server refuses {object}", code="refused"),
         Cause("release-fails", "maintenance", "Helm fails for {object}"),
@@ -137,12 +137,14 @@ def judge_steps(judge: Judge, release_histories: list[History]) -> None:
     _record_tables(judge, release_histories)
 
 
-@release_check(
+@check(
     "AVL-REL-002",
     "An upgrade or a rollback deletes no data, and nothing that is in use",
     severity="critical",
+    impact="exercise",
     why="Helm deletes each object that the other version lacks, and reports success.",
     remedy="Keep the object in the chart, or remove the reference to it from the pod template.",
+    controls=REDUNDANCY,
     causes=[
         Cause("release-deletes-data", "maintenance", "An upgrade or a rollback deletes {object}"),
         Cause(
@@ -172,12 +174,15 @@ def judge_deletions(judge: Judge, release_histories: list[History]) -> None:
         record(judge, history, deletions.findings(history), [StepName.UPGRADE], seen)
 
 
-@release_check(
+@check(
     "AVL-REL-003",
     "A repeated upgrade changes no Secret and restarts no pod",
+    severity="high",
+    impact="exercise",
     why="A regenerated password no longer matches the one in the database, and each deployment restarts the pods.",
     remedy="Read the existing Secret with Helm's lookup function, and generate a value only if it has none. For Argo "
     "CD, which has no lookup, also let users name a Secret of their own.",
+    controls=REDUNDANCY,
     causes=[
         Cause("release-regenerates-secret", "maintenance", "An upgrade regenerates {object}"),
         Cause(
@@ -199,11 +204,14 @@ def judge_repetition(judge: Judge, release_histories: list[History]) -> None:
         record(judge, history, repetition.findings(history), [StepName.REPEAT], seen)
 
 
-@release_check(
+@check(
     "AVL-REL-004",
     "The pods of the release are ready after each step",
+    severity="high",
+    impact="exercise",
     why="Helm reports success when the objects are stored, whether or not their pods can run.",
     remedy="Correct the pod template, or add the object that the finding names to the chart.",
+    controls=REDUNDANCY,
     causes=[
         Cause("release-pods-fail", "maintenance", "The pods of {object} cannot run"),
         Cause(
@@ -230,11 +238,14 @@ def judge_pods(judge: Judge, release_histories: list[History]) -> None:
         record(judge, history, pods.findings(history), pods.STEPS, seen)
 
 
-@release_check(
+@check(
     "AVL-REL-005",
     "An upgrade keeps the replicas that an autoscaler has set",
+    severity="high",
+    impact="exercise",
     why="Under load, Helm 3 scales the workload down to the chart's number, and Helm 4 refuses the upgrade.",
     remedy=autoscalers.REMEDY,
+    controls=REDUNDANCY,
     causes=[
         Cause(
             "release-resets-replicas",
@@ -252,11 +263,14 @@ def judge_replicas(judge: Judge, release_histories: list[History]) -> None:
         )
 
 
-@release_check(
+@check(
     "AVL-REL-006",
     "The CRDs are up to date after an upgrade",
+    severity="high",
+    impact="exercise",
     why="Helm never upgrades the files of crds/. The API server then drops or refuses the new fields.",
     remedy=stale_crds.REMEDY,
+    controls=REDUNDANCY,
     causes=[Cause("release-stale-crd", "maintenance", "The upgrade does not update {object}")],
 )
 def judge_definitions(judge: Judge, release_histories: list[History]) -> None:
@@ -269,12 +283,15 @@ def judge_definitions(judge: Judge, release_histories: list[History]) -> None:
         record(judge, history, stale_crds.findings(history), [StepName.UPGRADE], "no CRD is stale")
 
 
-@release_check(
+@check(
     "AVL-REL-007",
     "The pods pick up the settings that an upgrade changes",
+    severity="high",
+    impact="exercise",
     why="The change takes effect at the next restart, days later, and for one pod at a time.",
     remedy="Add an annotation with a checksum of the ConfigMap or Secret to the pod template. If the program reloads "
     "its files, record that with `k8sha accept`.",
+    controls=REDUNDANCY,
     causes=[
         Cause(
             "release-setting-not-applied",

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.catalogue import Cause
-from pytest_k8sha.systems.helm.upgrades.checks import release_check
+from pytest_k8sha.rules.catalogue import Cause, check
+from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.systems.helm.upgrades.steps import StepName
 
 if TYPE_CHECKING:
@@ -16,12 +16,15 @@ if TYPE_CHECKING:
     from pytest_k8sha.systems.helm.upgrades.real_pods.observations import Observation
 
 
-@release_check(
+@check(
     "AVL-REL-008",
     "The Services of the release answer during an upgrade and a rollback",
-    requires=["nodes:real"],
+    severity="high",
+    impact="exercise",
     why="Users get errors with each deployment, although Helm and the rollout report success.",
     remedy="Give the pods a readiness probe and a preStop hook, and let the Service select only them.",
+    controls=REDUNDANCY,
+    requires=["nodes:real"],
     causes=[
         Cause(
             "release-drops-requests",
@@ -45,13 +48,15 @@ def judge_requests(judge: Judge, release_histories: list[History]) -> None:
         judge.table("release requests", rows)
 
 
-@release_check(
+@check(
     "AVL-REL-009",
     "The data of the release survives an upgrade and a rollback",
     severity="critical",
-    requires=["nodes:real"],
+    impact="exercise",
     why="A program that starts with an empty folder is ready, so nothing else shows that its data is gone.",
     remedy="Keep the data in the same place of the same claim in both versions.",
+    controls=REDUNDANCY,
+    requires=["nodes:real"],
     causes=[
         Cause(
             "release-loses-data",
