@@ -141,7 +141,7 @@ def _items_in_file(system: Any, name: str) -> list[Any]:
         if not find_spec(module):
             return []
         return list(getattr(import_module(module), name.upper()))
-    except Exception as error:
+    except Exception as error:  # importing another package can raise anything
         raise EnvironmentFailure(
             f"cannot load {name.upper()} of the system {system.name}: {error}",
             value=module,

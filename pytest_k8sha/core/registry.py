@@ -91,7 +91,7 @@ class Lazy:
         module, _, name = self.target.partition(":")
         try:
             value = getattr(import_module(module, system.package), name)
-        except Exception as error:
+        except Exception as error:  # importing another package can raise anything
             raise EnvironmentFailure(
                 f"cannot load {name or module} of the system {system.name}: {error}",
                 value=system.package + self.target if module.startswith(".") else self.target,
@@ -172,7 +172,7 @@ def systems() -> tuple[System, ...]:
             value = point.load()
             for system in [value] if isinstance(value, System) else value:
                 installed[system.package] = system
-        except Exception as error:
+        except Exception as error:  # importing another package can raise anything
             raise EnvironmentFailure(
                 f"the entry point {point.name} of {ENTRY_POINT} does not load a System: {error}",
                 value=point.value,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from functools import cached_property
 from typing import TYPE_CHECKING
 
@@ -48,8 +48,7 @@ class Rehearsals:
     def await_start(self) -> None:
         """Waits for the end of `start`. If that failed, the first scenario tries again, and raises the error."""
         if self._startup:
-            with suppress(Exception):
-                self._startup.result()
+            self._startup.join()
 
     def reset(self, schema_groups: Collection[str]) -> ClusterState:
         """Ends the scenarios, and returns the copy with all objects of the cluster, and with its controllers."""

@@ -6,9 +6,7 @@ unguessable prefix, and only this user can read the kubeconfig that contains it.
 
 from __future__ import annotations
 
-import contextlib
 import json
-import logging
 import secrets
 import sys
 import threading
@@ -19,6 +17,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qs
 
+from urllib3.exceptions import HTTPError
 from yaml import YAMLError
 
 from pytest_k8sha.clusters.kube import protobuf
@@ -27,6 +26,7 @@ from pytest_k8sha.clusters.kube.kubeconfig import single_context
 from pytest_k8sha.core import files, yaml_io
 from pytest_k8sha.core.errors import ApiError, ImpactRefused, K8shaError
 from pytest_k8sha.core.network import api_only
+from pytest_k8sha.core.runtime.unexpected_errors import log_unexpected
 
 if TYPE_CHECKING:
     import urllib3
@@ -67,8 +67,10 @@ class _Server(ThreadingHTTPServer):
     request_queue_size = 128  # a client may send all objects of one kind at once
 
     def handle_error(self, *_: Any) -> None:
-        """Logs what would be printed. The watch of a program that has ended fails when the cluster stops."""
-        logging.getLogger(__name__).debug("a relayed request failed", exc_info=sys.exception())
+        """Logs an error instead of printing its traceback. The server then closes the connection."""
+        error = sys.exception()
+        if error:
+            log_unexpected("the API proxy could not relay a request", error)
 
 
 class _Handler(BaseHTTPRequestHandler):
@@ -87,8 +89,11 @@ class _Handler(BaseHTTPRequestHandler):
         """Suppresses the access log, which would mix with the test's output."""
 
     def handle_one_request(self) -> None:
-        with contextlib.suppress(ConnectionError):  # the program has gone
+        try:
             super().handle_one_request()
+        except (ConnectionError, HTTPError):
+            # The program has ended, or the API server has cut a response off, such as a watch when the cluster stops.
+            self.close_connection = True
 
     def _relay(self) -> None:
         path, _, query = self.path.partition("?")

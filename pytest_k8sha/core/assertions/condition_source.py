@@ -59,16 +59,20 @@ def operand(function: Callable[..., Any]) -> str:
     ``"started" in log()``. Returns its repr; empty if there is no operand or the evaluation fails."""
     try:
         tree = ast.parse(f"({_source(function)})", mode="eval").body
-        if not isinstance(tree, ast.Compare):
-            return ""
+    except (SyntaxError, ValueError):  # the source is incomplete, or its file has changed
+        return ""
+    if not isinstance(tree, ast.Compare):
+        return ""
 
-        code: Any = getattr(function, "__code__", None)
-        cells = getattr(function, "__closure__", None) or ()
-        names = dict(zip(code.co_freevars, (cell.cell_contents for cell in cells), strict=True))
-        contains = isinstance(tree.ops[0], (ast.In, ast.NotIn))
-        compiled = compile(
-            ast.Expression(tree.comparators[0] if contains else tree.left), "<condition>", "eval"
-        )
-        return repr(eval(compiled, {**getattr(function, "__globals__", {}), **names}))  # noqa: S307 - the test's own code
-    except Exception:  # noqa: BLE001 - the message does without
+    is_membership = isinstance(tree.ops[0], (ast.In, ast.NotIn))
+    compared = tree.comparators[0] if is_membership else tree.left
+
+    names = dict(function.__globals__)
+    for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
+        with contextlib.suppress(ValueError):  # the variable has no value yet
+            names[name] = cell.cell_contents
+
+    try:
+        return repr(eval(ast.unparse(compared), names))  # noqa: S307 - the test's own code
+    except Exception:  # noqa: BLE001 - the user's code; it must not replace the timeout that is being reported
         return ""

@@ -31,6 +31,7 @@ def start(main: Callable[[], None], *, stdout: int, close: IO[bytes] | None) -> 
         code = 130 if isinstance(error, KeyboardInterrupt) else 1
         sys.excepthook(type(error), error, error.__traceback__)
     finally:
+        # atexit prints the errors of its functions. Not even Ctrl-C may skip the exit below.
         with suppress(BaseException):
             atexit._run_exitfuncs()  # noqa: SLF001 - as multiprocessing does
             _flush()

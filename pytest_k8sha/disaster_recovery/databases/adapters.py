@@ -5,8 +5,9 @@ Each adapter also has all attributes of the object that it wraps, because a proj
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Collection, Sequence
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from operator import attrgetter
 from typing import Any
 
@@ -115,8 +116,14 @@ class _SystemAdapter(_DatabaseAdapter):
         try:
             self._wrapped.prepare(names)
         except BaseException:
-            with suppress(Exception):  # the first error is the one to report
+            try:
                 self._wrapped.clear()
+            except Exception as cleanup_error:  # noqa: BLE001 - the user's code; it must not replace the first error
+                logging.getLogger(__name__).warning(
+                    "the tables %s were not dropped: clear() raised %s",
+                    ", ".join(names),
+                    type(cleanup_error).__name__,
+                )
             raise
 
         tables = ExitStack()

@@ -60,7 +60,7 @@ def ask(
                     result = await client.ask(secrets.token_hex(6))
             except ConnectionDisabled:
                 raise  # it says nothing about the target
-            except Exception as error:  # noqa: BLE001 - every error is recorded in the reply
+            except Exception as error:  # noqa: BLE001 - each client has its own errors; the reply names it
                 result = failure(error)
             replies.append(Reply(result, clock.now() - began))
         return replies

@@ -237,7 +237,7 @@ class Sender:
         try:
             async with asyncio.timeout(self._timeout):
                 result = await self._target.ask(nonce)
-        except Exception as error:  # noqa: BLE001 - every error is recorded in the sample
+        except Exception as error:  # noqa: BLE001 - each client has its own errors; the sample names it
             result = failure(error)
 
         done = clock.now()

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import TYPE_CHECKING
 
 import pytest
 
+from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.runtime.unexpected_errors import describe_unexpected
 from pytest_k8sha.plugin.item_state import case_of
 from pytest_k8sha.whatif.selection import DEFAULT_REHEARSALS, WhatIf
 
@@ -64,10 +65,16 @@ class CopyLifecycle:
     def pytest_runtest_logfinish(self) -> None:
         """Starts the copy between two tests, so that its requests count for neither."""
         name, self._due = self._due, ""
-        if name:
-            # The checks that need the copy try again, and report the error.
-            with suppress(Exception):
-                self._start(self.session.cluster(name))
+        if not name:
+            return
+
+        try:
+            self._start(self.session.cluster(name))
+        except (K8shaError, OSError):
+            pass  # the checks that need the copy try again, and report the error
+        except Exception as error:  # noqa: BLE001 - an error in this hook would end the whole run
+            cause = describe_unexpected(error)
+            self.session.progress.warn(f"{name}: the copy did not start in the background: {cause}")
 
     def _start(self, cluster: Cluster) -> None:
         # As during a check, a request that fails by chance must not leave a resource out of the copy.

@@ -4,9 +4,14 @@ point outside the backup."""
 from __future__ import annotations
 
 import codecs
+import lzma
+import struct
 import sys
+import tarfile
 import zipfile
+import zlib
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from functools import partial
 from io import BytesIO
 from pathlib import Path, PurePosixPath
@@ -25,6 +30,26 @@ if TYPE_CHECKING:
 SUFFIXES = (".json", ".yaml", ".yml")
 SINGLE_FILE = "backup.yaml"
 """The name that `files` gives to a backup that is one YAML or JSON file."""
+
+_READ_ERRORS: tuple[type[Exception], ...] = (
+    OSError,  # also damaged gzip and bzip2
+    EOFError,
+    zlib.error,
+    lzma.LZMAError,
+    tarfile.TarError,
+    zipfile.BadZipFile,
+    RuntimeError,  # a zip with a password, or with an unknown compression
+    # zipfile and tarfile do not validate every name, offset and length in a header.
+    ValueError,
+    OverflowError,
+    IndexError,
+    struct.error,
+)
+if sys.version_info >= (3, 14):
+    with suppress(ImportError):  # Python can be built without it
+        from compression.zstd import ZstdError
+
+        _READ_ERRORS += (ZstdError,)
 
 
 def files(path: Path) -> dict[str, bytes]:
@@ -47,7 +72,7 @@ def files(path: Path) -> dict[str, bytes]:
     except MemoryError:
         contents.clear()
         problems.append(FileProblem(str(path), 0, "", limits.OUT_OF_MEMORY))
-    except Exception as error:  # noqa: BLE001 - each compression and encryption has its own errors
+    except _READ_ERRORS as error:
         reason = str(error) or type(error).__name__
         message = f"cannot be read as a folder, tar or zip, nor as YAML or JSON ({reason})"
         problems.append(FileProblem(str(path), 0, "", message))

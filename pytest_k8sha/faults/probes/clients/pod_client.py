@@ -25,6 +25,7 @@ from pytest_k8sha.clusters.kube.streaming.http_response import read
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.runtime import descriptors
+from pytest_k8sha.core.runtime.unexpected_errors import describe_unexpected
 from pytest_k8sha.faults.probes.clients.apicalls import client_of
 from pytest_k8sha.faults.probes.clients.keepalive import Line
 from pytest_k8sha.faults.probes.clients.pod_requests import KINDS, Dialled
@@ -70,11 +71,16 @@ class AgentTunnel:
                         cause = self._relay(forward)
                 except K8shaError as error:
                     cause = str(error)
+                except Exception as error:  # noqa: BLE001 - a thread cannot raise it; each missed sample shows it
+                    cause = describe_unexpected(error)
+
                 self._loop.call_soon_threadsafe(self._lost, cause)
                 clock.pause(RECONNECT_DELAY)
 
     def _relay(self, forward: Forward) -> str:
         """Moves bytes in both directions until the connection ends, and returns the reason."""
+        from websocket import WebSocketException  # loaded by now, and slow to import
+
         out: deque[tuple[int, bytes]] = deque()
         lines = [Line() for _ in range(forward.lanes)]
         readers: list[Any] = [forward, self._wake_reader]
@@ -93,7 +99,7 @@ class AgentTunnel:
                 # Sleep until the pod sends data, or a `_Lane` has queued some and wakes this thread.
                 if not arrived and self._wake_reader in descriptors.readable(readers):
                     self._wake_reader.recv(4096)
-        except Exception as error:  # noqa: BLE001 - any error of the WebSocket library ends the tunnel
+        except (WebSocketException, OSError) as error:
             return str(error)
         return "the connection was closed"
 

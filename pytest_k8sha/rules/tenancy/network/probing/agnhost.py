@@ -76,7 +76,13 @@ class Lane:
     def take(self, data: bytes) -> None:
         """Appends bytes to the response, and marks it complete at its end."""
         self.raw += data
-        if 0 < length(self.raw) <= len(self.raw):
+        try:
+            declared_length = length(self.raw)
+        except ValueError:
+            self.problem = "the agent's response has an invalid chunk size"
+            return
+
+        if 0 < declared_length <= len(self.raw):
             self.answered = clock.now()
 
 
@@ -103,13 +109,15 @@ class Line:
 
     def send(self, path: str) -> Lane:
         """Sends one GET on a stream of its own."""
+        from websocket import WebSocketException  # loaded by now, and slow to import
+
         number = len(self.lanes)
         lane = Lane(path)
         request = f"GET {path} HTTP/1.1\r\nHost: agent\r\nConnection: close\r\n\r\n"
         lane.sent = clock.now()
         try:
             self._forward.write(number, request.encode())
-        except Exception as error:  # noqa: BLE001 - whatever the WebSocket library raises, nothing was observed
+        except (WebSocketException, OSError) as error:
             lane.problem = f"the control connection failed: {error}"
 
         self.lanes.append(lane)
@@ -118,6 +126,8 @@ class Line:
     def listen(self, seconds: float) -> None:
         """Receives until the timeout or until every request has a response. Data that arrived in time is always read,
         even on a busy machine."""
+        from websocket import WebSocketException  # loaded by now, and slow to import
+
         deadline = clock.Deadline(seconds)
         is_last_read = False
         while not (is_last_read or all(lane.done for lane in self.lanes)):
@@ -126,8 +136,9 @@ class Line:
             try:
                 self._take(deadline.left)
                 closed = not self._forward.is_open
-            except Exception as error:  # noqa: BLE001 - as above
-                closed, cause = True, f"the control connection broke: {error}"
+            except (WebSocketException, OSError) as error:
+                closed = True
+                cause = f"the control connection broke: {error}"
             else:
                 cause = "the control connection was closed"
 
