@@ -9,6 +9,8 @@ NAMES = {
     "core.yaml_io.tree": {
         "MAX_DEPTH": "core.limits:DEPTH",
         "MAX_NODES": "core.limits:ALIASED_VALUES",
+        "Scalar": "core.kubernetes.yaml_scalars:Scalar",
+        "scalar": "core.kubernetes.yaml_scalars:scalar",
     },
     "disaster_recovery.backup.files": {"FOUND": "LOST_AND_FOUND"},
     "disaster_recovery.backup.helper_pod": {"Beside": "HelperPod", "made": "temporary_object"},

@@ -91,7 +91,7 @@ def mutants(fixtures: Path) -> dict[str, list[str]]:
     checks_by_mutant = {}
     root = fixtures / "mutants"
     for path in sorted(root.rglob("*.yaml")):
-        data = yaml_io.load(path.read_text())
+        data = yaml_io.load(path.read_text(), scalars="k8sha")
         if isinstance(data, dict) and isinstance(data.get("checks"), list):
             name = path.relative_to(root).with_name(data.get("name") or path.stem)
             checks_by_mutant[name.as_posix()] = list(map(str, data["checks"]))

@@ -45,7 +45,9 @@ def load(
     """
     problems: list[FileProblem] = []
     expected = "one mapping is expected; `k8sha drill new` writes an example"
-    document = single_mapping(parse_file(copy_of_file or path, problems), path, problems, expected)
+    document = single_mapping(
+        parse_file(copy_of_file or path, problems, scalars="k8sha"), path, problems, expected
+    )
     document = replace(document, default_line=1)
     data = document.data
     lines = document.lines

@@ -51,7 +51,9 @@ def secret_keys(files: Mapping[str, str]) -> list[str]:
     references: set[str] = set()
     for name, text in files.items():
         if name.endswith((".yaml", ".yml", ".json")):
-            references.update(_kubeconfigs([data for data, _ in parse(text, name, [])]))
+            references.update(
+                _kubeconfigs([data for data, _ in parse(text, name, [], scalars="k8sha")])
+            )
 
     keys = set()
     for path in map(Path, references):

@@ -98,10 +98,12 @@ def parse(
     return [(document, builder.lines) for document in documents]
 
 
-def parse_file(path: Path, problems: list[FileProblem]) -> list[tuple[Any, Lines]]:
+def parse_file(
+    path: Path, problems: list[FileProblem], *, scalars: Scalars = "kubernetes"
+) -> list[tuple[Any, Lines]]:
     """As `parse`, for a file; one that cannot be read is a problem."""
     try:
-        return parse(read(path), str(path), problems)
+        return parse(read(path), str(path), problems, scalars=scalars)
     except FileProblems as error:
         problems += error.problems
         return []

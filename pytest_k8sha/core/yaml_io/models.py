@@ -47,9 +47,8 @@ def load_text(
     """Like `load`, for a string; ``path`` names it in errors. If the model sets ``scalars_as_text``, every value is a
     string, even without quotes."""
     problems: list[FileProblem] = []
-    documents = parse(
-        text, path, problems, scalars_as_text=getattr(model, "scalars_as_text", False)
-    )
+    as_text = getattr(model, "scalars_as_text", False)
+    documents = parse(text, path, problems, scalars="text" if as_text else "k8sha")
     document = single_mapping(documents, path, problems, expected)
     if problems:
         raise FileProblems(problems)
@@ -110,7 +109,7 @@ def restore(lines: Mapping[int, Any], validate: Callable[[], object]) -> None:
     pydantic would accept false as 0 and 1.3 as "1.3".
 
     Changes the parsed document in place: such a scalar becomes the string in the file wherever its field does not
-    have the type that YAML chose. Fields of any type, such as those of embedded manifests, keep YAML's value.
+    have the type that YAML chose. Fields of any type keep YAML's value.
 
     ``validate`` validates the document. It is called once, with a placeholder for each such scalar, and pydantic's
     errors for the placeholders tell the types of the fields.

@@ -27,6 +27,7 @@ from pytest_k8sha.core import limits
 Result = TypeVar("Result")
 
 QUOTE_IT = "if this is a string, put it in quotes"
+INVALID_MERGE = "expected a mapping or list of mappings for merging"
 
 _FAST_PARSER = getattr(yaml, "CBaseLoader", yaml.BaseLoader)
 _RETRY_UP_TO = 256 * 1024

@@ -1,6 +1,6 @@
 """Parses YAML into a tree in which every value has its line, column and field path.
 
-Scalars are read as kubectl reads them: YAML 1.1, including ``yes`` and ``off``, but timestamps remain strings.
+Scalars and keys are read as kubectl reads them: see `pytest_k8sha.core.kubernetes.yaml_scalars`.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import lru_cache
-from sys import intern
+from itertools import chain
 from typing import Any
 
 import yaml
@@ -25,7 +25,9 @@ from yaml import (
 )
 
 from pytest_k8sha.core import limits
+from pytest_k8sha.core.kubernetes import yaml_scalars
 from pytest_k8sha.core.yaml_io.parser import (
+    INVALID_MERGE,
     InvalidYaml,
     YamlLimitExceeded,
     events,
@@ -33,33 +35,15 @@ from pytest_k8sha.core.yaml_io.parser import (
     unchecked_events,
 )
 
-Scalar = str | int | float | bool | None
 Span = tuple[int, int, int, int]
 
-_BOOLS = {
-    **dict.fromkeys(
-        ("y", "Y", "yes", "Yes", "YES", "true", "True", "TRUE", "on", "On", "ON"), True
-    ),
-    **dict.fromkeys(
-        ("n", "N", "no", "No", "NO", "false", "False", "FALSE", "off", "Off", "OFF"), False
-    ),
-}
-_RESOLVED_TAGS = {
-    None,
-    "!",
-    *(f"tag:yaml.org,2002:{name}" for name in ("int", "float", "bool", "null")),
-}
-_NULLS = {"", "~", "null", "Null", "NULL"}
-_INT = re.compile(r"[-+]?(?:0|[1-9][0-9]{0,30})\Z")
-_OTHER_INT = re.compile(r"[-+]?0(?:[xX][0-9a-fA-F]{1,30}|[oO]?[0-7]{1,30}|[bB][01]{1,64})\Z")
-_FLOAT = re.compile(
-    r"[-+]?(?:[0-9]{1,300}(?:\.[0-9]{0,300})?|\.[0-9]{1,300})(?:[eE][-+]?[0-9]{1,4})?\Z"
-)
 _SURROGATE_PAIR = re.compile(r"\\u[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2}")
 """How JSON escapes an emoji. YAML has no such escape."""
 _KEY_IN_FIELD = 320
 """The characters of a key that a field's name repeats: enough for the longest label key."""
 _new = object.__new__
+_plain_value = lru_cache(maxsize=1024)(yaml_scalars.value_of)
+_plain_key = lru_cache(maxsize=1024)(yaml_scalars.key_of)
 
 
 class Node:
@@ -194,13 +178,17 @@ class Node:
 
 @dataclass(frozen=True, slots=True)
 class Mistake:
-    """A YAML error. It is ``fatal`` if the rest of the file could not be read."""
+    """A YAML error. It is ``fatal`` if the rest of the file could not be read.
+
+    It is an ``invalid_value`` if only one key or value could not be read. The tree then has that as it is written.
+    """
 
     line: int
     column: int
     message: str
     fatal: bool = False
     field: str = ""
+    invalid_value: bool = False
 
 
 @dataclass(slots=True)
@@ -211,19 +199,23 @@ class Document:
     shared: bool = False
 
 
-def parse(text: str) -> tuple[list[Document], list[Mistake]]:
-    """Returns the documents of a text and its YAML errors. Never raises, and no message quotes a value."""
+def parse(text: str, *, manifest: bool = True) -> tuple[list[Document], list[Mistake]]:
+    """Returns the documents of a text and its YAML errors. Never raises, and no message quotes a value.
+
+    Pass ``manifest=False`` for a file that is not converted to JSON, such as the configuration of Prometheus. Its keys
+    stay as they are written, a merge key replaces none of them, and no value is invalid.
+    """
     if "\\u" in text and text.lstrip().startswith("{"):
         # The replacement is equally long, so columns stay the same.
         text = _SURROGATE_PAIR.sub(r"\\ufffd\\ufffd", text)
 
-    builder = _Builder(expands_aliases=False)
+    builder = _Builder(manifest=manifest, expands_aliases=False)
     try:
         # Try the fast parser first: few texts have an alias or an error.
         with suppress(yaml.YAMLError, ValueError, OverflowError):
             builder.build(unchecked_events(text))
             return builder.documents, builder.mistakes
-        builder = _Builder()
+        builder = _Builder(manifest=manifest)
         if "&" in text and "*" in text and len(text) < limits.MIB:
             _check_limits(text)
         parse_with(builder.build, text)
@@ -238,14 +230,14 @@ def parse(text: str) -> tuple[list[Document], list[Mistake]]:
     return [], [Mistake(0, 0, limits.OUT_OF_MEMORY, fatal=True)]
 
 
-def compose(text: str) -> Node | None:
+def compose(text: str, *, manifest: bool = True) -> Node | None:
     """Returns the root of the first document, or None. Raises `InvalidYaml`."""
-    return next(iter(compose_all(text)), None)
+    return next(iter(compose_all(text, manifest=manifest)), None)
 
 
-def compose_all(text: str) -> list[Node]:
-    """Returns the root of each document. Unlike `parse`, it raises `InvalidYaml` and ignores duplicate keys."""
-    builder = _Builder()
+def compose_all(text: str, *, manifest: bool = True) -> list[Node]:
+    """Returns the root of each document. Raises `InvalidYaml` for a fatal error of `parse`, and ignores the others."""
+    builder = _Builder(manifest=manifest)
     parse_with(builder.build, text)
     return [document.root for document in builder.documents]
 
@@ -263,12 +255,14 @@ def _check_limits(text: str) -> None:
 class _Builder:
     """Builds the documents from the parser's events. Those before a syntax error are kept."""
 
-    def __init__(self, *, expands_aliases: bool = True) -> None:
+    def __init__(self, *, manifest: bool, expands_aliases: bool = True) -> None:
+        self._is_manifest = manifest
         self._expands_aliases = expands_aliases
         self._depth = 0
         self.documents: list[Document] = []
         self.mistakes: list[Mistake] = []
         self._anchors: dict[str, Node] = {}
+        self._anchored_events: dict[str, Any] = {}
         self._merged = False
         self._events: Iterator[Any] = iter(())
 
@@ -299,6 +293,7 @@ class _Builder:
         node.column = start.column
         if event.anchor is not None:
             self._anchors[event.anchor] = node
+            self._anchored_events[event.anchor] = event
         if kind is ScalarEvent:
             end = event.end_mark
             raw = event.value
@@ -307,7 +302,14 @@ class _Builder:
             node.flow = False
             node.raw = raw
             node.style = style
-            node.value = raw if style or event.tag not in _RESOLVED_TAGS else _cached_scalar(raw)
+            try:
+                if style or event.tag:
+                    node.value = yaml_scalars.value_of(raw, event.tag, quoted=bool(style))
+                else:
+                    node.value = _plain_value(raw)
+            except yaml_scalars.InvalidScalar as error:
+                node.value = raw
+                self._report_invalid(event, str(error), field)
             return node
 
         node.raw = node.style = ""
@@ -342,15 +344,22 @@ class _Builder:
             end = event.end_mark
             key = start.line, start.column, end.line, end.column
             if type(event) is ScalarEvent and event.anchor is None:
-                name = intern(event.value)
+                name = self._key_name(event, node)
             elif (name := self._key(event, node)) is None:
                 self._node(next(events), prefix, key)
                 continue
 
             value = self._node(next(events), prefix + name[:_KEY_IN_FIELD], key)
-            if name == "<<" and not getattr(event, "style", None):
+            if name == "<<" and _is_merge_key(event):
                 self._merged = True
-                merged += value.members or [value]
+                sources = self._merge_sources(event, value)
+                if self._is_manifest:
+                    # For kubectl, merged keys replace all that came before.
+                    for replaced in chain.from_iterable(source.entries for source in sources):
+                        entries.pop(replaced, None)
+                    merged = sources + merged
+                else:
+                    merged += sources
                 continue
 
             if name in entries:
@@ -369,13 +378,48 @@ class _Builder:
         """A key that is an alias, has an anchor, or is not a scalar; None for the last."""
         key = self._node(event, parent.field, None)
         if not isinstance(key.value, dict | list):
-            return key.raw
+            return self._key_name(self._anchored_events[event.anchor], parent)
 
         start = event.start_mark
         self.mistakes.append(
             Mistake(start.line + 1, start.column + 1, "a key must be a string", field=parent.field)
         )
         return None
+
+    def _key_name(self, event: Any, parent: Node) -> str:
+        """Returns what a scalar means as a key."""
+        text: str = event.value
+        if not self._is_manifest:
+            return text
+
+        try:
+            if event.style or event.tag:
+                return yaml_scalars.key_of(text, event.tag, quoted=bool(event.style))
+            return _plain_key(text)
+        except yaml_scalars.InvalidScalar as error:
+            self._report_invalid(event, str(error), parent.field)
+            return text
+
+    def _merge_sources(self, key_event: Any, value: Node) -> list[Node]:
+        """Returns the nodes that the value of a merge key refers to."""
+        sources = value.members if isinstance(value.value, list) else [value]
+        if not all(isinstance(source.value, dict) for source in sources):
+            self._report_invalid(key_event, INVALID_MERGE, value.field)
+        return sources
+
+    def _report_invalid(self, event: Any, problem: str, field: str) -> None:
+        # It is not fatal, because the linter has yet to find out whether the file belongs to another program.
+        if self._is_manifest:
+            start = event.start_mark
+            self.mistakes.append(
+                Mistake(start.line + 1, start.column + 1, problem, field=field, invalid_value=True)
+            )
+
+
+def _is_merge_key(event: Any) -> bool:
+    if type(event) is not ScalarEvent:
+        return False
+    return yaml_scalars.is_merge_key(event.value, event.tag, quoted=bool(event.style))
 
 
 def _copy(node: Node, field: str, key: Span | None) -> Node:
@@ -393,34 +437,3 @@ def _copy(node: Node, field: str, key: Span | None) -> Node:
             _copy(member, f"{field}[{index}]", None) for index, member in enumerate(node.value)
         ]
     return copy
-
-
-def scalar(raw: str) -> Scalar:
-    """The value of a scalar without quotes."""
-    if raw in _NULLS:
-        return None
-    if raw in _BOOLS:
-        return _BOOLS[raw]
-
-    first = raw[0]
-    if first.isdigit() or first in "+-.":
-        if _INT.match(raw):
-            return int(raw)
-        if _OTHER_INT.match(raw):
-            return _other_int(raw)
-        if _FLOAT.match(raw):
-            return float(raw)
-    return raw
-
-
-_cached_scalar = lru_cache(maxsize=1024)(scalar)
-
-
-def _other_int(raw: str) -> int:
-    """Converts a hexadecimal, binary or octal integer. A leading zero alone means octal, as in
-    0644.
-    """
-    body = raw.lstrip("+-")
-    prefixed = body[1:2].lower() in {"x", "b", "o"}
-    number = int(body, 0) if prefixed else int(body, 8)
-    return -number if raw.startswith("-") else number

@@ -4,7 +4,9 @@ five times the memory."""
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from itertools import chain
+from sys import intern
 from typing import Any, Literal
 
 import yaml
@@ -17,21 +19,23 @@ from yaml import (
     SequenceEndEvent,
 )
 
-from pytest_k8sha.core.yaml_io.parser import QUOTE_IT, InvalidYaml
+from pytest_k8sha.core.kubernetes import yaml_scalars
+from pytest_k8sha.core.yaml_io.parser import INVALID_MERGE, QUOTE_IT, InvalidYaml
 
-Scalars = Literal["kubernetes", "unambiguous", "text"]
+Scalars = Literal["kubernetes", "k8sha", "unambiguous", "text"]
 """How scalars without quotes are read. Dates, ``12:30`` and ``=`` are always strings, and null is always null.
 
-- ``kubernetes``: YAML 1.1, in which ``no`` is false and ``0644`` is octal.
+- ``kubernetes``: for manifests, as kubectl reads them (`pytest_k8sha.core.kubernetes.yaml_scalars`).
+- ``k8sha``: for k8sha's own files. ``no`` is false and ``0644`` is octal, but ``y`` and ``1e3`` are strings.
 - ``unambiguous``: ``no``, ``true``, ``007`` and ``1.30`` stay strings, which the schema converts to the field's type.
 - ``text``: all are strings, as Go reads them into string fields.
 """
 
-_TAG = "tag:yaml.org,2002:"
+_TAG = yaml_scalars.TAG_PREFIX
 _MERGE = object()
 _LONGEST_NUMBER = 400
 _OCTAL = re.compile(r"0o[0-7]+")
-"""The form of YAML 1.2, which kubectl reads as well. PyYAML converts it, but does not recognise it."""
+"""The form of YAML 1.2. PyYAML converts it, but does not recognise it."""
 
 
 class Lines(dict[int, dict[Any, int]]):
@@ -56,6 +60,7 @@ class Builder:
 
     def __init__(self, scalars: Scalars = "kubernetes") -> None:
         self._scalars = scalars
+        self._is_manifest = scalars == "kubernetes"
         self._constructor: Any = yaml.SafeLoader("")
         self._plain: dict[str, Any] = {}
         self._anchors: dict[str, Any] = {}
@@ -78,14 +83,30 @@ class Builder:
                 self.documents.append(self._value(next(events), events))
         return self.documents
 
-    def _value(self, event: Any, events: Iterator[Any], *, key: bool = False) -> Any:
-        """Builds the value that begins with ``event``. ``key`` says that it is the key of a
-        mapping.
-        """
+    def _key(self, event: Any, events: Iterator[Any]) -> Any:
+        """Builds the key that begins with ``event``. Returns `_MERGE` for a merge key."""
+        if type(event) is ScalarEvent:
+            if yaml_scalars.is_merge_key(event.value, event.tag, quoted=bool(event.style)):
+                return _MERGE
+            if self._is_manifest and event.anchor is None:
+                # A large export repeats few keys, so they share their memory.
+                return intern(_read_scalar(yaml_scalars.key_of, event))
+
+        key = self._value(event, events)
+        if isinstance(key, dict | list):
+            problem = (
+                "found unhashable key: a mapping or a list is used as a key; is this a template?"
+            )
+            raise InvalidYaml(problem, event.start_mark)
+
+        if self._is_manifest:
+            return _read_scalar(yaml_scalars.key_of, self._anchored_scalars[event.anchor])
+        return key
+
+    def _value(self, event: Any, events: Iterator[Any]) -> Any:
+        """Builds the value that begins with ``event``."""
         kind = type(event)
         if kind is ScalarEvent:
-            if key and event.value == "<<" and event.implicit[0]:
-                return _MERGE
             scalar = self._scalar(event)
             if event.anchor is not None:
                 self._anchors[event.anchor] = scalar
@@ -95,7 +116,9 @@ class Builder:
             return self._anchors[event.anchor]
 
         is_mapping = kind is MappingStartEvent
-        if event.tag not in {None, "!", _TAG + ("map" if is_mapping else "seq")}:
+        standard_tag = _TAG + ("map" if is_mapping else "seq")
+        # kubectl ignores the tag of a mapping or a list.
+        if not self._is_manifest and event.tag not in {None, "!", standard_tag}:
             raise _unsupported_tag(event)
 
         value: Any = {} if is_mapping else []
@@ -139,16 +162,20 @@ class Builder:
         lines: dict[Any, int] = {}
         merged: list[Any] = []
         while type(event := next(events)) is not MappingEndEvent:
-            key = self._value(event, events, key=True)
-            if isinstance(key, dict | list):
-                problem = "found unhashable key: a mapping or a list is used as a key; is this a template?"
-                raise InvalidYaml(problem, event.start_mark)
-
+            key = self._key(event, events)
             value_event = next(events)
             value = self._value(value_event, events)
             if key is _MERGE:
                 self._kept.append(value)
-                merged += _merge_sources(value, event)
+                sources = _merge_sources(value, event)
+                if self._is_manifest:
+                    # For kubectl, merged keys replace all that came before.
+                    for name in lines.keys() & chain(*sources):
+                        self._kept.append(mapping.pop(name))
+                        del lines[name]
+                    merged = sources + merged
+                else:
+                    merged += sources
                 continue
 
             line = event.start_mark.line + 1
@@ -169,6 +196,8 @@ class Builder:
 
     def _scalar(self, event: Any) -> Any:
         text = event.value
+        if self._is_manifest and (event.tag or len(text) > _LONGEST_NUMBER):
+            return _read_scalar(yaml_scalars.value_of, event)
         if event.tag not in {None, "!"}:
             return self._convert(event.tag.removeprefix(_TAG), event)
         if not event.implicit[0] or len(text) > _LONGEST_NUMBER:
@@ -179,6 +208,9 @@ class Builder:
 
     def _resolve(self, event: Any) -> Any:
         """Returns the value of a scalar without quotes or a tag, as `Scalars` describes."""
+        if self._is_manifest:
+            return _read_scalar(yaml_scalars.value_of, event)
+
         text = event.value
         name = self._constructor.resolve(yaml.ScalarNode, text, (True, False)).removeprefix(_TAG)
         name = "int" if _OCTAL.fullmatch(text) else name
@@ -214,12 +246,19 @@ class Builder:
             ) from None
 
 
+def _read_scalar(read: Callable[..., yaml_scalars.Scalar], event: Any) -> Any:
+    """Reads a key or a value of a manifest. Raises `InvalidYaml` with its position."""
+    try:
+        return read(event.value, event.tag, quoted=bool(event.style))
+    except yaml_scalars.InvalidScalar as error:
+        raise InvalidYaml(str(error), event.start_mark) from None
+
+
 def _merge_sources(value: Any, key_event: Any) -> list[Any]:
     """Returns the mappings that the value of a merge key, ``<<``, refers to."""
     sources = value if isinstance(value, list) else [value]
     if not all(isinstance(source, dict) for source in sources):
-        problem = "expected a mapping or list of mappings for merging"
-        raise InvalidYaml(problem, key_event.start_mark)
+        raise InvalidYaml(INVALID_MERGE, key_event.start_mark)
     return sources
 
 

@@ -58,7 +58,7 @@ class Document:
 
     @cached_property
     def _root(self) -> Node | None:
-        return yaml_io.compose(self.text)
+        return yaml_io.compose(self.text, manifest=False)
 
     def typed(
         self,
@@ -92,7 +92,7 @@ def parse(path: Path, text: str) -> list[Document]:
 
             document = Document(path, part, data, offset)
             may_embed = not parse_errors and not data.keys().isdisjoint({"data", "items"})
-            scalars = list(_scalars(yaml_io.compose(part))) if may_embed else []
+            scalars = list(_scalars(yaml_io.compose(part, manifest=False))) if may_embed else []
             documents += (
                 [_embedded(document, *scalar, problems) for scalar in scalars]
                 if scalars

@@ -153,7 +153,7 @@ def commands(run: DrillResult) -> dict[str, str]:
     with suppress(OSError, ValueError, yaml_io.InvalidYaml, limits.LimitExceeded):
         source = limits.read_bytes(run.records[-1].path.parent / "drill.yaml")
         if sha256(source).hexdigest() in {attachment.sha256 for attachment in run.end.attachments}:
-            pairs = set(_command_lines(yaml_io.load(decoded(source))))
+            pairs = set(_command_lines(yaml_io.load(decoded(source), scalars="k8sha")))
             names = [name for name, _ in pairs]
             return {name: command for name, command in pairs if names.count(name) == 1}
     return {}

@@ -14,8 +14,8 @@ from typing import Any
 
 from pytest_k8sha.core.errors import FileProblem, FileProblems, UsageError
 from pytest_k8sha.core.kubernetes.objects import value_at
-from pytest_k8sha.core.yaml_io.documents import Document, line_of, parse, parse_file
-from pytest_k8sha.core.yaml_io.encoding import text_of
+from pytest_k8sha.core.yaml_io import encoding, values
+from pytest_k8sha.core.yaml_io.documents import Document, line_of, parse
 from pytest_k8sha.core.yaml_io.models import validate
 from pytest_k8sha.faults.chaos.lint import k8sha_experiment
 from pytest_k8sha.faults.chaos.lint.linter import Linter
@@ -65,15 +65,22 @@ def _load_file(
     path: Path, text: str | None, linter: Linter, problems: list[FileProblem], terms: dict[str, Any]
 ) -> list[ExperimentSpec]:
     """Returns the valid experiments of one file, and adds its errors to ``problems``."""
+    if text is None:
+        try:
+            text = encoding.read(path)
+        except FileProblems as error:
+            problems += error.problems
+            return []
+
     earlier_problems = len(problems)
-    parsed = parse_file(path, problems) if text is None else parse(text, str(path), problems)
+    parsed = _parse(text, str(path), problems)
     is_valid_yaml = len(problems) == earlier_problems
     documents = [(document, lines) for document, lines in parsed if document is not None]
 
     if is_valid_yaml and not documents:
         problems.append(FileProblem(str(path), 0, "", "is empty"))
     if is_valid_yaml and any(_has_manifest(document) for document, _ in documents):
-        problems += _lint_errors(path, text or text_of(path), linter)
+        problems += _lint_errors(path, text, linter)
 
     experiments = []
     for document, lines in documents:
@@ -81,6 +88,35 @@ def _load_file(
         if experiment:
             experiments.append(experiment)
     return experiments
+
+
+def _parse(text: str, path: str, problems: list[FileProblem]) -> list[tuple[Any, values.Lines]]:
+    """Reads the manifests of chaos engines as kubectl does, and the rest of a K8shaExperiment as a file of k8sha."""
+    manifest_problems: list[FileProblem] = []
+    as_manifests = parse(text, path, manifest_problems)
+    if as_manifests and all(format_of(manifest) for manifest, _ in as_manifests):
+        problems += manifest_problems
+        return as_manifests
+
+    own_problems: list[FileProblem] = []
+    as_own = parse(text, path, own_problems, scalars="k8sha")
+    if own_problems or not any(_has_manifest(document) for document, _ in as_own):
+        problems += own_problems
+        return as_own
+
+    problems += manifest_problems
+    documents = []
+    # After an error, there are fewer manifests.
+    for (document, lines), (manifest, manifest_lines) in zip(as_own, as_manifests, strict=False):
+        if format_of(document):
+            documents.append((manifest, manifest_lines))
+            continue
+
+        if _has_manifest(document):
+            document["spec"]["manifest"]["object"] = value_at(manifest, "spec.manifest.object")
+            lines.update(manifest_lines)
+        documents.append((document, lines))
+    return documents
 
 
 def _has_manifest(document: Any) -> bool:

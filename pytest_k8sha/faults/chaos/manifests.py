@@ -51,7 +51,7 @@ def spec_from_manifest(document: dict[str, Any], **terms: Any) -> ExperimentSpec
             continue
 
         try:
-            spec[term] = yaml_io.load(str(text))
+            spec[term] = yaml_io.load(str(text), scalars="k8sha")
         except yaml_io.InvalidYaml as error:
             raise UsageError(
                 f"the annotation {PREFIX}{term} is not valid YAML ({error})", value=str(text)

@@ -87,7 +87,7 @@ def prepare(order: TenantOrder) -> tuple[TenantOrder, list[manifests.Manifest]]:
 def read(path: Path, values: dict[str, str]) -> TenantFile:
     """Reads a ``tenant.yaml`` and fills in its placeholders. Raises `FileProblems`."""
     problems: list[FileProblem] = []
-    documents = parse_file(path, problems)
+    documents = parse_file(path, problems, scalars="k8sha")
     if problems or not documents:
         raise FileProblems(problems or [FileProblem(str(path), 0, "", "is empty")])
 

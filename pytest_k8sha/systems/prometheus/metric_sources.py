@@ -60,9 +60,9 @@ def _declared(source: str, document: Any) -> list[DeclaredRule]:
 
 def _rules_in_file(path: Path) -> list[DeclaredRule]:
     problems: list[FileProblem] = []
-    documents = [
-        document for document, _ in parse_file(path, problems) if isinstance(document, dict)
-    ]
+    # Only names are read. A rule file is not a manifest, so `name: y` is a string in it.
+    parsed = parse_file(path, problems, scalars="text")
+    documents = [document for document, _ in parsed if isinstance(document, dict)]
     source = Subject(ObjectRef.for_name(f"file {path.name}"))
     rules = [
         rule for document in documents for rule in _declared(source, document.get("spec", document))

@@ -78,7 +78,9 @@ TOP_KEY = re.compile(
 @cache
 def _keys(layout: str) -> dict[str, dict[str, str]]:
     """Returns the keys of a layout by their parent, each with its entry in ``values_keys.yaml``."""
-    parents = yaml_io.load(Path(__file__).with_name("values_keys.yaml").read_text())[layout]
+    parents = yaml_io.load(
+        Path(__file__).with_name("values_keys.yaml").read_text(), scalars="k8sha"
+    )[layout]
     return {
         parent.strip("."): {key.strip("-?#"): key for key in keys.split()}
         for parent, keys in parents.items()

@@ -377,7 +377,7 @@ def _documents(content: bytes, name: str, problems: list[FileProblem]) -> list[A
         return []
 
     if not name.lower().endswith(".json"):
-        # JSON keys are strings, whatever their type in YAML.
+        # The round trip copies the parts that objects share through aliases.
         return [
             json.loads(json.dumps(document))
             for document, _ in manifests.parse(text, name, problems)

@@ -7,9 +7,13 @@ import re
 from bisect import bisect_right, insort
 from collections.abc import Callable
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.yaml_io.tree import Node, scalar
+from pytest_k8sha.core.kubernetes import yaml_scalars
 from pytest_k8sha.rules.lint.engine.finding import Edit, LintFinding, Report
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.yaml_io.tree import Node
 
 Edits = tuple[Edit, ...]
 
@@ -28,7 +32,7 @@ def one_line(node: Node) -> bool:
 
 def replaced(node: Node, text: str) -> Edits:
     """Replaces a scalar with ``text``. A word keeps the double quotes of the old value, which JSON requires."""
-    if node.style == '"' and _WORD.fullmatch(text) and isinstance(scalar(text), str):
+    if node.style == '"' and _WORD.fullmatch(text) and not yaml_scalars.needs_quotes(text):
         text = f'"{text}"'
     if not one_line(node):
         return ()

@@ -60,7 +60,7 @@ def lint_file(text: Text) -> list[LintFinding] | None:
     if is_manifest or (config_format := _format_of(content)) is None:
         return None
 
-    documents, errors = tree.parse(content)
+    documents, errors = tree.parse(content, manifest=False)
     lines = content.split("\n")
     if any(
         error.fatal or _TEMPLATE.search("".join(lines[error.line - 1 : error.line]))
@@ -95,7 +95,7 @@ def _lint_key(
     at: FieldPath, text: str, config_format: ConfigFormat, scope: Scope
 ) -> Iterator[Finding]:
     """Yields the mistakes in one key of a ConfigMap, each with its line in the text."""
-    documents, errors = tree.parse(text)
+    documents, errors = tree.parse(text, manifest=False)
     for error in errors:
         line = "".join(text.split("\n")[error.line - 1 : error.line])
         problem = error.message
@@ -106,7 +106,7 @@ def _lint_key(
             # It is left over from a shell's here-document. The rest of the file can still be checked.
             problem = "\\$ is not an escape sequence of YAML"
             remedy = "remove the backslash before $"
-            documents, _ = tree.parse(text.replace("\\$", "$"))
+            documents, _ = tree.parse(text.replace("\\$", "$"), manifest=False)
         elif error.fatal and "{{" in text:
             # An init container or a reloader may render a template before the program reads it.
             severity = "warning"
@@ -125,7 +125,8 @@ def embedded_documents(scope: Scope, recognizes: Callable[[str], bool]) -> Itera
     for config_map in scope.objects("", "ConfigMap"):
         for _, text in _texts(config_map):
             if recognizes(text):
-                yield from (document.root.plain() for document in tree.parse(text)[0])
+                documents, _ = tree.parse(text, manifest=False)
+                yield from (document.root.plain() for document in documents)
 
 
 def _texts(config_map: Object) -> list[tuple[str, str]]:

@@ -30,7 +30,11 @@ class ResourceFields:
 
     @cached_property
     def _data(self) -> dict[str, Any]:
-        return {"shapes": {}, "unchecked": [], **_with_any(yaml_io.load(self.file.read_text()))}
+        return {
+            "shapes": {},
+            "unchecked": [],
+            **_with_any(yaml_io.load(self.file.read_text(), scalars="k8sha")),
+        }
 
     @property
     def versions(self) -> dict[str, str]:

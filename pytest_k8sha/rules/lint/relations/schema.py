@@ -129,7 +129,7 @@ def read(file: Path) -> list[Declared]:
     """Reads a ``relations.yaml``. Raises `EnvironmentFailure` if the file has an unknown or a missing key."""
     declared: list[Declared] = []
     try:
-        for names, sections in yaml_io.load(file.read_text()).items():
+        for names, sections in yaml_io.load(file.read_text(), scalars="k8sha").items():
             kinds = kinds_in(names)
             relations = []
             for section, entries in sections.items():

@@ -109,7 +109,7 @@ def _unrendered_template(text: Text, mistake: tree.Mistake) -> LintFinding:
 
 def _syntax_finding(text: Text, mistake: tree.Mistake) -> LintFinding:
     """Reports invalid YAML, or a key that is given twice."""
-    rule = UNREADABLE if mistake.fatal else TWICE
+    rule = UNREADABLE if mistake.fatal or mistake.invalid_value else TWICE
     finding = rule.finding(text.path, mistake.line, mistake.column, mistake.field, mistake.message)
     if _is_escaped_dollar(text, mistake):
         message = "\\$ is not an escape sequence of YAML"

@@ -6,10 +6,11 @@ import re
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes import yaml_scalars
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.core.yaml_io import tree
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.yaml_io import tree
     from pytest_k8sha.rules.lint.engine.shapes import Shape
 
 # Matches ${NAME:=default}, ${NAME:-default} and ${NAME=default}, and captures the default.
@@ -66,7 +67,7 @@ class Variables:
             and "$" in node.value
             and (not shape or shape.type not in {"text", "any"})
         ):
-            value = tree.scalar(_WITH_DEFAULT.sub(r"\1", node.value))
+            value = yaml_scalars.scalar(_WITH_DEFAULT.sub(r"\1", node.value))
             if shape is None and not isinstance(value, int):
                 return
             if isinstance(value, str) and _VARIABLE.search(value):

@@ -112,7 +112,7 @@ def read_file(path: Path, *, load_kubeconfigs: bool = True) -> MappingFile:
     """
     problems: list[FileProblem] = []
     expected = "one mapping with the key `tenants` is expected"
-    document = single_mapping(parse_file(path, problems), path, problems, expected)
+    document = single_mapping(parse_file(path, problems, scalars="k8sha"), path, problems, expected)
     file, errors = validate(
         lambda: MappingFile.model_validate(document.data), document.lines, describe=_message
     )

@@ -19,7 +19,10 @@ GROUP = "chaos-mesh.org"
 def bundled() -> Bundle:
     """Returns the schemas that ship with the package."""
     return read_bundle(
-        yaml_io.load(Path(__file__).with_name("kinds.yaml").read_text(encoding="utf-8")), GROUP
+        yaml_io.load(
+            Path(__file__).with_name("kinds.yaml").read_text(encoding="utf-8"), scalars="k8sha"
+        ),
+        GROUP,
     )
 
 

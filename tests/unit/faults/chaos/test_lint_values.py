@@ -16,6 +16,7 @@ from hypothesis import strategies as st
 
 from pytest_k8sha.clusters.kube import cron, units
 from pytest_k8sha.core import yaml_io
+from pytest_k8sha.core.kubernetes import yaml_scalars
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.faults.chaos.lint.fix import fix
 from pytest_k8sha.faults.chaos.lint.linter import Linter
@@ -214,7 +215,7 @@ def test_cron_never_crashes(text: str) -> None:
 )
 def test_scalars_as_kubectl_reads_them(raw: str, value: object) -> None:
     """Booleans of YAML 1.1, numbers of every base; times of day and dates are texts."""
-    read = tree.scalar(raw)
+    read = yaml_scalars.scalar(raw)
     assert read == value
     assert type(read) is type(value)
 
