@@ -20,7 +20,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import psutil
-import yaml
 
 from pytest_k8sha import reports
 from pytest_k8sha.clusters.cluster import Cluster
@@ -28,7 +27,7 @@ from pytest_k8sha.clusters.providers.local.commands import HEARTBEAT_LABEL
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.provisioner import ClusterProvisioner
 from pytest_k8sha.clusters.spec import FleetSpec
-from pytest_k8sha.core import clock
+from pytest_k8sha.core import clock, yaml_io
 from pytest_k8sha.core.model import LABEL_OWNER, LABEL_RUN, Run
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import Settings, bundled
@@ -90,14 +89,14 @@ def manifests(namespace: str) -> Iterator[dict[str, Any]]:
     for file in ("namespace", "accounts", "limits", "network", "roles"):
         text = bundled("fixtures", "tenants", "good", f"{file}.yaml").read_text()
         text = re.sub(r"\$\{tenant\}(?=:|-viewer)|(?<=tenant: )\$\{tenant\}", ORIGINAL, text)
-        yield from filter(None, yaml.safe_load_all(text.replace("${tenant}", namespace)))
+        yield from filter(None, yaml_io.load_all(text.replace("${tenant}", namespace)))
     quota = {
         "metadata": {"name": "pods", "namespace": namespace},
         "spec": {"hard": {"pods": "200"}},
     }
     yield {"apiVersion": "v1", "kind": "ResourceQuota", **quota}
     shop = json.dumps(
-        list(yaml.safe_load_all(bundled("fixtures", "workloads", "good.yaml").read_text()))[1:4]
+        yaml_io.load_all(bundled("fixtures", "workloads", "good.yaml").read_text())[1:4]
     )
     for number in range(DEPLOYMENTS):
         deployment, service, budget = json.loads(

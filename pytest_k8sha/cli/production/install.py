@@ -108,9 +108,8 @@ def install(
 
     Files with credentials, such as the kubeconfig of a persona, come from the Secret NAME-files.
     """
-    import yaml
-
     from pytest_k8sha.cli.production import install_files
+    from pytest_k8sha.core import yaml_io
     from pytest_k8sha.reports.nightly.installation import FLEET, TENANTS, Installation
     from pytest_k8sha.rules import permissions
     from pytest_k8sha.rules.tenancy.discovery import mapping
@@ -160,9 +159,7 @@ def install(
 
     # The round trip copies the parts that objects share, which would become YAML anchors.
     objects = json.loads(json.dumps(list(installation.objects())))
-    console.say(
-        yaml.safe_dump_all(objects, sort_keys=False, default_flow_style=None, width=110).rstrip()
-    )
+    console.say(yaml_io.dump_all(objects, default_flow_style=None, width=110).rstrip())
 
     kubeconfigs = install_files.secret_keys(installation.files)
     if kubeconfigs:

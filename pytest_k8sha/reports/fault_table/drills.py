@@ -141,14 +141,15 @@ def _workload(
 
 def _drill_file(drill: DrillResult) -> Mapping[str, Any]:
     """Returns the content of the drill file, or nothing if it is missing or was changed."""
-    import yaml
+    from pytest_k8sha.core import yaml_io
+    from pytest_k8sha.core.yaml_io.encoding import decoded
 
     try:
         content = _limits.read_bytes(drill.records[0].path.with_name("drill.yaml"))
         if sha256(content).hexdigest() != drill.plan.digest:
             return {}
-        return _mapping(yaml.safe_load(content))
-    except (OSError, _limits.LimitExceeded, yaml.YAMLError):
+        return _mapping(yaml_io.load(decoded(content), scalars="k8sha"))
+    except (OSError, _limits.LimitExceeded, UnicodeDecodeError, yaml_io.InvalidYaml):
         return {}
 
 

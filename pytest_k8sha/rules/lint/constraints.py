@@ -17,9 +17,8 @@ from itertools import product
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-import yaml
-
 from pytest_k8sha.clusters.kube import cron
+from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.kubernetes import quantity, selectors
 from pytest_k8sha.core.safety.redact import MASK
 from pytest_k8sha.rules.lint.engine.finding import LintFinding, Rule
@@ -96,8 +95,8 @@ def _violations(node: Node, shape: Shape) -> dict[str, list[Violation]]:
 
 @cache
 def _table() -> dict[str, Any]:
-    loader = getattr(yaml, "CBaseLoader", yaml.BaseLoader)
-    table: dict[str, Any] = yaml.load(Path(__file__).with_suffix(".yaml").read_bytes(), loader)  # noqa: S506
+    text = Path(__file__).with_suffix(".yaml").read_text(encoding="utf-8")
+    table: dict[str, Any] = yaml_io.load(text, scalars="text")
     return table
 
 

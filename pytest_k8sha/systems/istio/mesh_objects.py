@@ -7,8 +7,7 @@ from fnmatch import fnmatchcase
 from functools import cached_property, lru_cache
 from typing import Any
 
-import yaml
-
+from pytest_k8sha.core import yaml_io
 from pytest_k8sha.extension import Object, Rule, Scope, annotations_of, name_of, value_at
 from pytest_k8sha.rules.lint.containers.pods import Pod
 
@@ -163,9 +162,9 @@ class MeshObjects:
             if re.fullmatch(r"istio(-.+)?", name_of(obj)) and (text := value_at(obj, "data.mesh")):
                 try:
                     configs.append(
-                        {"rootNamespace": namespace_of(obj), **(yaml.safe_load(text) or {})}
+                        {"rootNamespace": namespace_of(obj), **(yaml_io.load(text) or {})}
                     )
-                except (yaml.YAMLError, TypeError):
+                except (yaml_io.InvalidYaml, TypeError):
                     continue  # istiod ignores it too
         return configs
 

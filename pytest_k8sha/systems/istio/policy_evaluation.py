@@ -19,8 +19,7 @@ from functools import cache
 from itertools import pairwise, zip_longest
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
-import yaml
-
+from pytest_k8sha.core import yaml_io
 from pytest_k8sha.extension import NotEvaluated, annotations_of, labels_of, name_of, selects
 from pytest_k8sha.rules.tenancy.network.cluster_view import containers, tcp_ports
 from pytest_k8sha.rules.tenancy.network.conditions import (
@@ -121,7 +120,7 @@ def read(view: ClusterView) -> Istio | None:
 
 def _settings(config_map: Object) -> MeshSettings:
     try:
-        mesh = yaml.safe_load(config_map["data"]["mesh"]) or {}
+        mesh = yaml_io.load(config_map["data"]["mesh"]) or {}
         domains = (
             mesh.get("trustDomain") or "cluster.local",
             *(mesh.get("trustDomainAliases") or ()),
@@ -129,7 +128,7 @@ def _settings(config_map: Object) -> MeshSettings:
         return MeshSettings(
             str(mesh.get("rootNamespace") or ROOT_NAMESPACES[0]), tuple(map(str, domains))
         )
-    except (yaml.YAMLError, *MALFORMED) as error:
+    except (yaml_io.InvalidYaml, *MALFORMED) as error:
         raise NotEvaluated(
             f"the mesh configuration in ConfigMap {name_of(config_map)} is not valid"
         ) from error
@@ -137,7 +136,7 @@ def _settings(config_map: Object) -> MeshSettings:
 
 def _undiscovered(view: ClusterView, config_map: Object, root: str) -> set[str]:
     """Returns which of the tenants' namespaces and the root namespace the discovery selectors exclude."""
-    selectors = (yaml.safe_load(config_map["data"]["mesh"]) or {}).get("discoverySelectors")
+    selectors = (yaml_io.load(config_map["data"]["mesh"]) or {}).get("discoverySelectors")
     if not selectors:
         return set()
 

@@ -15,8 +15,7 @@ from functools import partial
 from itertools import pairwise
 from typing import TYPE_CHECKING, NamedTuple
 
-import yaml
-
+from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.extension import (
     NotEvaluated,
@@ -136,14 +135,14 @@ def read(view: ClusterView) -> Linkerd | None:
 
 def _settings(config_map: Object) -> Settings:
     try:
-        values = yaml.safe_load(config_map["data"]["values"])
+        values = yaml_io.load(config_map["data"]["values"])
         domain = values.get("identityTrustDomain") or values.get("clusterDomain") or "cluster.local"
         suffix = f".serviceaccount.identity.{config_map['metadata']['namespace']}.{domain}"
         policy = (values.get("proxy") or {}).get("defaultInboundPolicy") or "all-unauthenticated"
         networks = values.get("clusterNetworks") or Settings().networks
         # Called only to raise an error for an invalid network.
         within("source", map(str.strip, networks.split(",")))
-    except (yaml.YAMLError, *MALFORMED) as error:
+    except (yaml_io.InvalidYaml, *MALFORMED) as error:
         raise NotEvaluated("the values in ConfigMap linkerd-config are not valid") from error
 
     return Settings(suffix, str(policy), networks)

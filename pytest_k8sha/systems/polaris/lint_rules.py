@@ -4,8 +4,7 @@ import re
 from collections.abc import Iterator
 from difflib import get_close_matches
 
-import yaml
-
+from pytest_k8sha.core import yaml_io
 from pytest_k8sha.extension import (
     Container,
     FieldPath,
@@ -99,8 +98,8 @@ def container_mistakes(container: Container) -> Iterator[Finding]:
         yield from _gaps(container, defaults, at, "")
     elif file := config_file(container):
         try:
-            config = yaml.safe_load(file.text)
-        except yaml.YAMLError:
+            config = yaml_io.load(file.text)
+        except yaml_io.InvalidYaml:
             config = None
 
         if not isinstance(config, dict):

@@ -81,7 +81,7 @@ class Linter:
         report = Report(path, lines, newline)
         documents, syntax_errors = tree.parse(text)
         for problem in syntax_errors:
-            rule = UNREADABLE if problem.fatal else TWICE
+            rule = UNREADABLE if problem.fatal or problem.invalid_value else TWICE
             report.findings.append(
                 rule.finding(path, problem.line, problem.column, problem.field, problem.message)
             )

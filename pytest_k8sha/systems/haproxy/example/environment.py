@@ -15,10 +15,9 @@ from functools import reduce
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
-import yaml
-
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local import ports
+from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.errors import StartFailed
 from pytest_k8sha.core.kubernetes.patches import merge
 from pytest_k8sha.core.runtime import processes
@@ -113,7 +112,7 @@ class ExampleEnvironment:
             }
             for file, patches in self._patches.items():
                 changed = reduce(merge, (manifests.fill(patch, at) for patch in patches), plan)
-                (self._folder / file).write_text(yaml.safe_dump(changed, sort_keys=False))
+                (self._folder / file).write_text(yaml_io.dump(changed))
 
             server = Server(f"127.0.0.1:{fault_port}", self._answer, threads=4)
             stack.callback(server.server_close)
