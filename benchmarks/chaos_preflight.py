@@ -26,7 +26,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.engines.registry import engine_for
 from pytest_k8sha.faults.chaos.experiment import Experiment
 from pytest_k8sha.faults.chaos.manifests import spec_from_manifest as as_order
-from pytest_k8sha.faults.chaos.spec import ExperimentSpec, order
+from pytest_k8sha.faults.chaos.spec import ExperimentSpec, experiment_spec
 
 LIMIT = 1.0
 SPACE = "shop"
@@ -117,7 +117,7 @@ def orders() -> dict[str, ExperimentSpec]:
     }
     pods = {"namespaces": [SPACE], "selector": {"matchLabels": {"tier": "web"}}, "percent": "5%"}
     return {
-        "pods of a K8shaExperiment": order("kill", "kill", pods=pods),
+        "pods of a K8shaExperiment": experiment_spec("kill", "kill", pods=pods),
         "NetworkChaos of Chaos Mesh": as_order(cut),
     }
 

@@ -34,7 +34,7 @@ OTHER_NAMES = {
     "pytest_k8sha.core.errors": ["ApiError"],
     "pytest_k8sha.faults.chaos.engines.registry": ["engine_for"],
     "pytest_k8sha.faults.chaos.experiment": ["Experiment"],
-    "pytest_k8sha.faults.chaos.spec": ["order"],
+    "pytest_k8sha.faults.chaos.spec": ["experiment_spec"],
     "pytest_k8sha.faults.probes.interval": ["Interval"],
     "pytest_k8sha.faults.probes.data_loss.ledger": ["Ledger"],
     "pytest_k8sha.faults.probes.data_loss.stores": ["ConfigMapStore"],

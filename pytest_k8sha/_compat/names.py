@@ -89,6 +89,7 @@ NAMES = {
         "CONTROL_LEAST": "MIN_CONTROL_SECONDS",
         "CONTROL_MOST": "MAX_CONTROL_SECONDS",
     },
+    "faults.chaos.spec": {"order": "experiment_spec"},
     "faults.chaos.terms": {"strange": "unknown_annotations"},
     "rules.mutants": {
         "Step": "core.kubernetes.patches:Step",

@@ -44,12 +44,18 @@ PARAMETERS = {
     "reports.labels": "plural(one=singular)",
     "reports.sections.timeline": "Timeline(demands=objective)",
     "suites.availability.control_plane.certificates": "ask(found=listeners) lasting(wanted=minimum)",
-    "suites.availability.control_plane.control_plane_loss": "quorum(ways=actions)",
+    "suites.availability.control_plane.control_plane_loss": "quorum(ways=actions) "
+    "api_servers,store_members(bench=loss_measurement) "
+    "cut_off,check_quorum_loss(bench=loss_measurement) "
+    "quorum,election(bench=loss_measurement)",
     "suites.availability.control_plane.control_plane_thresholds": "read(given=overrides)",
     "suites.availability.stateful.data_persistence": "DataFolder.run(word=marker) remove_marker(way=undo_entry) "
-    "check_data_after_restart(demand=threshold)",
+    "check_data_after_restart(demand=threshold) "
+    "check_data_persistence(present=current_inventory) "
+    "check_data_persistence(demands=thresholds)",
     "suites.availability.stateful.database_replication": "found(more=plugins)",
-    "suites.availability.disruptions.draining": "judge_drain(seen=drained) drain(demand=threshold)",
+    "suites.availability.disruptions.draining": "judge_drain(seen=drained) drain(demand=threshold) "
+    "check_cordon(present=current_inventory)",
     "suites.availability.control_plane.etcd": "judge_voters(found=looks)",
     "suites.availability.networking.ingress_certificates": "judged(wanted=minimum)",
     "suites.availability.control_plane.leader_election": "replace,silence(found=leaders) restart(found=replaced)",
@@ -57,32 +63,57 @@ PARAMETERS = {
     "suites.availability.disruptions.node_loss": "judge_names(seen=loss) kubelet(demand=threshold)",
     "suites.availability.disruptions.pod_loss": "experiment(taken=targets,demand=threshold) "
     "report_untouched(taken=targets) "
-    "confirmed_targets(taken=selected) remove,unready(demand=threshold)",
+    "confirmed_targets(taken=selected) remove,unready(demand=threshold) "
+    "check_pod_deletion,check_container_kill(present=current_inventory) "
+    "check_unresponsive_pod(present=current_inventory) "
+    "check_pod_deletion,check_container_kill(demands=thresholds) "
+    "check_unresponsive_pod(demands=thresholds)",
     "suites.availability.disruptions.pod_rescheduling": "lose(place=domain)",
     "suites.availability.disruptions.replica_loss": "ReplicaFault.order(taken=pods,demand=threshold) "
     "lose_replicas(asked=observed,demand=threshold)",
     "suites.availability.disruptions.rollouts": "remove_init_container(way=undo_entry) "
     "RolloutManager.restart,RolloutManager.roll_out_unpullable_image(film=recorder) "
     "RolloutManager.roll_back,RolloutManager.strand,RolloutManager.take_back,RolloutManager.wait(film=recorder)",
-    "suites.failover.endpoints": "query_endpoints(seen=fleet_state)",
+    "suites.failover.endpoints": "query_endpoints(seen=fleet_state) "
+    "query_endpoints(leads=resolved_names) "
+    "judge_health,judge_latency(visits=endpoint_replies)",
     "suites.failover.fleet": "addressed,alike,answers,balanced,certified(seen=fleet_state) "
     "distinct,healthy,lasting,quick,ready(seen=fleet_state)",
     "suites.failover.fleet_versions": "current,fitting(seen=fleet_state)",
     "suites.failover.fleet_drift": "without_drift(seen=fleet_state)",
-    "suites.failover.service_dns": "addresses(place=reference) judge_leads(seen=fleet_state)",
+    "suites.failover.service_dns": "addresses(place=reference) judge_leads(seen=fleet_state) "
+    "check_dns,judge_leads(leads=resolved_names)",
     "faults.probes.traffic": "Traffic(demand=threshold) fitting(felt=objective_text)",
-    "suites.availability.control_plane.admission": "lose_replica(demand=threshold)",
-    "suites.availability.disruptions.baseline": "probe_services(demand=threshold)",
-    "suites.availability.networking.cluster_dns": "dns_probe,lose_pod,lose_node(demand=threshold)",
-    "suites.availability.stateful.database_leader_loss": "lose(demand=threshold)",
+    "suites.availability.control_plane.admission": "lose_replica(demand=threshold) "
+    "check_replica_loss(demands=thresholds)",
+    "suites.availability.disruptions.baseline": "probe_services(demand=threshold) "
+    "check_services(present=current_inventory) "
+    "check_services(demands=thresholds)",
+    "suites.availability.networking.cluster_dns": "dns_probe,lose_pod,lose_node(demand=threshold) "
+    "check_pod_loss,check_node_loss(demands=thresholds)",
+    "suites.availability.stateful.database_leader_loss": "lose(demand=threshold) "
+    "check_killed_leader,check_frozen_leader(demands=thresholds) "
+    "check_drained_primary,check_partition_from_replicas(demands=thresholds) "
+    "check_partition_from_api,check_isolated_primary(demands=thresholds)",
     "suites.availability.disruptions.eviction": "evict(patience=deadline)",
     "suites.availability.networking.ingress_controllers": "lose_replica(demand=threshold)",
-    "suites.availability.networking.node_network_agents": "check_agent_replacement(demand=threshold)",
-    "suites.availability.disruptions.power_loss": "PowerLosses.judge_requests(demand=threshold)",
-    "suites.availability.disruptions.rolling_update": "update,roll_out_unpullable_image(demand=threshold)",
-    "suites.availability.disruptions.scaling": "scale(demand=threshold)",
-    "suites.availability.networking.sessions": "delete_session_pods(demand=threshold)",
-    "suites.availability.stateful.volume_provisioning": "judge_classes(demand=threshold)",
+    "suites.availability.networking.node_network_agents": "check_agent_replacement(demand=threshold) "
+    "check_network_agents(demands=thresholds)",
+    "suites.availability.disruptions.power_loss": "PowerLosses.judge_requests(demand=threshold) "
+    "check_zone_outage,check_node_rescheduling(present=current_inventory) "
+    "check_zone_rescheduling(present=current_inventory) "
+    "check_zone_outage(demands=thresholds)",
+    "suites.availability.disruptions.rolling_update": "update,roll_out_unpullable_image(demand=threshold) "
+    "check_rollout,check_unpullable_image(present=current_inventory) "
+    "check_rollout,check_unpullable_image(demands=thresholds)",
+    "suites.availability.disruptions.scaling": "scale(demand=threshold) "
+    "check_autoscaling(present=current_inventory) "
+    "check_autoscaling(demands=thresholds)",
+    "suites.availability.networking.sessions": "delete_session_pods(demand=threshold) "
+    "check_session_affinity(present=current_inventory) "
+    "check_session_affinity(demands=thresholds)",
+    "suites.availability.stateful.volume_provisioning": "judge_classes(demand=threshold) "
+    "check_claims(demands=thresholds)",
     "suites.availability.disruptions.zones": "lose(demand=threshold)",
     "suites.restore.backup_cronjobs": "report(found=cronjob) plans_to_check,succeeding(named=plans)",
     "suites.restore.dumps": "check_newest_dump(found=latest)",
@@ -143,5 +174,13 @@ PARAMETERS = {
     "rules.tenancy.resource_usage.resource_limits": "left(found=quotas)",
     "rules.tenancy.template": "persona(who=persona_order) already_exists(what=kind)",
     "_compat.results": "report(found=findings)",
+    "suites.availability.networking.ingress_replica_loss": "check_replica_loss(present=current_inventory) "
+    "check_replica_loss(demands=thresholds) "
+    "check_replica_loss(finders=ingress_finders)",
+    "suites.availability.networking.network_replica_loss": "check_replica_loss,check_relay_loss(demands=thresholds)",
+    "suites.availability.stateful.volume_node_loss": "check_volume_node_loss(demands=thresholds)",
+    "systems.minio.server_loss": "check_server_loss(demands=thresholds)",
+    "suites.failover.propagation": "check_removal,judge_arrival(course=propagation_trial) "
+    "judge_exactness,judge_steadiness(course=propagation_trial)",
 }
 """By current module: entries such as ``function,Class,Class.method(earlier=current)``, separated by spaces."""

@@ -31,7 +31,9 @@ def _were_ready() -> dict[str, set[str]]:
 
 
 @pytest.fixture(scope="session")
-def _read_inventory(_were_ready: dict[str, set[str]]) -> Callable[[Cluster, list[str]], Inventory]:
+def _inventory_reader(
+    _were_ready: dict[str, set[str]],
+) -> Callable[[Cluster, list[str]], Inventory]:
     """Reads the workloads of some namespaces. Waits for new ones, and for those that an earlier check disrupted."""
     from pytest_k8sha.rules.workloads.inventory import current
 
@@ -65,7 +67,7 @@ def namespaces(request: pytest.FixtureRequest) -> list[str]:
 def inventory(
     cluster: Cluster,
     namespaces: list[str],
-    _read_inventory: Callable[[Cluster, list[str]], Inventory],
+    _inventory_reader: Callable[[Cluster, list[str]], Inventory],
 ) -> Inventory:
     """The workloads of the cluster, once newly created ones have their pods.
 
@@ -73,7 +75,7 @@ def inventory(
     """
     from pytest_k8sha.core.errors import NotEvaluated
 
-    objects = _read_inventory(cluster, namespaces)
+    objects = _inventory_reader(cluster, namespaces)
     if not any(
         (
             objects.workloads,
@@ -129,7 +131,7 @@ def broken_workloads(_were_ready: dict[str, set[str]]) -> BrokenWorkloads:
 
 
 @pytest.fixture(scope="session")
-def look_again(
+def read_inventory(
     _k8sha: Session, _named_namespaces: list[str], broken_workloads: BrokenWorkloads
 ) -> Callable[[Cluster], Inventory]:
     """Reads the current workloads, which an earlier check may have disrupted. Excludes the broken ones."""
@@ -141,14 +143,14 @@ def look_again(
 
 
 @pytest.fixture
-def present(
+def current_inventory(
     cluster: Cluster,
-    look_again: Callable[[Cluster], Inventory],
+    read_inventory: Callable[[Cluster], Inventory],
     broken_workloads: BrokenWorkloads,
     judge: Judge,
 ) -> Inventory:
     """The healthy workloads, for an experiment. The check's findings list those that are excluded."""
-    healthy = look_again(cluster)
+    healthy = read_inventory(cluster)
     broken_workloads.judge_excluded(cluster, judge)
     return healthy
 
@@ -166,7 +168,7 @@ def power_losses(request: pytest.FixtureRequest, goals: Mapping[str, float]) -> 
 
 
 @pytest.fixture(scope="session")
-def demands(request: pytest.FixtureRequest) -> Mapping[str, TrialThreshold]:
+def thresholds(request: pytest.FixtureRequest) -> Mapping[str, TrialThreshold]:
     """The threshold of each experiment, by name: the defaults, overridden by ``--k8sha-objective``."""
     from pytest_k8sha.faults.probes.traffic_thresholds import read
 
@@ -198,7 +200,7 @@ def storage_systems(request: pytest.FixtureRequest) -> list[Storage]:
 
 
 @pytest.fixture(scope="session")
-def finders(request: pytest.FixtureRequest) -> list[Finder]:
+def ingress_finders(request: pytest.FixtureRequest) -> list[Finder]:
     """The ingress controller finders that plugins add."""
     answers = request.config.hook.pytest_k8sha_ingress_finders(config=request.config)
     return [finder for answer in answers for finder in answer]
@@ -221,3 +223,10 @@ def whatif(_k8sha: Session, cluster: Cluster) -> WhatIf:
 @pytest.fixture(scope="session")
 def _copy_binaries(_k8sha: Session, cluster: Cluster, whatif: WhatIf) -> None:  # noqa: ARG001 - it opts in
     _k8sha.copies.install(cluster)
+
+
+# The names of earlier releases, for users' tests in this folder.
+present = current_inventory
+demands = thresholds
+look_again = read_inventory
+finders = ingress_finders

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 @pytest.fixture
-def bench(
+def loss_measurement(
     cluster: Cluster,
     judge: Judge,
     namespace: str,

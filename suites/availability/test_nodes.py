@@ -22,27 +22,27 @@ if TYPE_CHECKING:
 @pytest.fixture(scope="module")
 def drained(
     cluster: Cluster,
-    look_again: Callable[[Cluster], Inventory],
-    demands: Mapping[str, TrialThreshold],
+    read_inventory: Callable[[Cluster], Inventory],
+    thresholds: Mapping[str, TrialThreshold],
 ) -> DrainResult:
     """Drains one node under traffic, then uncordons it."""
-    return draining.drain(cluster, look_again(cluster), demands["drain"])
+    return draining.drain(cluster, read_inventory(cluster), thresholds["drain"])
 
 
 @pytest.fixture(scope="module")
 def without_kubelet(
     cluster: Cluster,
-    look_again: Callable[[Cluster], Inventory],
-    demands: Mapping[str, TrialThreshold],
+    read_inventory: Callable[[Cluster], Inventory],
+    thresholds: Mapping[str, TrialThreshold],
 ) -> NodeLossResult:
     """Stops the kubelet of one node, then powers the node off, and restores both."""
-    return node_loss.kubelet(cluster, look_again(cluster), demands["kubelet"])
+    return node_loss.kubelet(cluster, read_inventory(cluster), thresholds["kubelet"])
 
 
 @pytest.fixture(scope="module")
-def keeper(cluster: Cluster, look_again: Callable[[Cluster], Inventory]) -> str:
+def stateful_node(cluster: Cluster, read_inventory: Callable[[Cluster], Inventory]) -> str:
     """A worker that runs StatefulSet pods. If there is none, no node is stopped for the pod identity check."""
-    return node_loss.node_with_stateful_pods(look_again(cluster))
+    return node_loss.node_with_stateful_pods(read_inventory(cluster))
 
 
 @pytest.fixture
@@ -53,7 +53,7 @@ def excluded(cluster: Cluster, broken_workloads: BrokenWorkloads, judge: Judge) 
 
 _with_excluded = pytest.mark.usefixtures("excluded")
 _with_stateful_node = pytest.mark.usefixtures(
-    "keeper", "excluded"
+    "stateful_node", "excluded"
 )  # finds the node before the fault is injected
 
 test_a_cordon_holds = include(draining.check_cordon)

@@ -21,10 +21,10 @@ if TYPE_CHECKING:
 def restarts(
     cluster: Cluster,
     namespaces: list[str],
-    _read_inventory: Callable[[Cluster, list[str]], Inventory],
+    _inventory_reader: Callable[[Cluster, list[str]], Inventory],
 ) -> checks.Restarts:
     """Does not use the fixture ``inventory``, which skips a namespace that has only CronJobs."""
-    return checks.Restarts(cluster, _read_inventory(cluster, namespaces), namespaces)
+    return checks.Restarts(cluster, _inventory_reader(cluster, namespaces), namespaces)
 
 
 @pytest.fixture

@@ -16,17 +16,17 @@ if TYPE_CHECKING:
 
 
 @pytest.fixture(scope="module")
-def leads(federation_plan: Plan) -> list[service_dns.ResolvedName]:
+def resolved_names(federation_plan: Plan) -> list[service_dns.ResolvedName]:
     """The addresses that the name of each declared service resolves to."""
     return service_dns.resolve_services(federation_plan)
 
 
 @pytest.fixture(scope="module")
-def visits(
-    fleet_overview: Overview, leads: list[service_dns.ResolvedName]
+def endpoint_replies(
+    fleet_overview: Overview, resolved_names: list[service_dns.ResolvedName]
 ) -> list[endpoints.EndpointReplies]:
     """The replies of every endpoint."""
-    return endpoints.query_endpoints(fleet_overview, leads)
+    return endpoints.query_endpoints(fleet_overview, resolved_names)
 
 
 test_names = include(service_dns.check_dns)

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 @pytest.fixture(scope="module")
-def course(
+def propagation_trial(
     fleet: Fleet, federation_engine: FederationEngine, federation_plan: Plan
 ) -> Iterator[PropagationResult]:
     """One trial for all checks of this file."""

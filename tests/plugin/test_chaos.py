@@ -160,10 +160,12 @@ def pytest_k8sha_chaos_engines(config):
 """
 
 MADE = """
-from pytest_k8sha.faults.chaos.spec import order
+from pytest_k8sha.faults.chaos.spec import experiment_spec
 
 def of(group):
-    return order("hunt", "apply", manifest={"object": {"apiVersion": f"{group}/v1", "kind": "ChaosEngine"}})
+    return experiment_spec(
+        "hunt", "apply", manifest={"object": {"apiVersion": f"{group}/v1", "kind": "ChaosEngine"}}
+    )
 
 def test_made_here(chaos, cluster):
     maps = cluster.resource("v1", "ConfigMap")

@@ -153,7 +153,7 @@ class Report:
 class Experiment:
     """Runs one fault on one cluster: chooses its targets, injects it, measures its effect, and undoes it::
 
-        spec = order("lose-etcd", "kill", members={"component": "etcd", "count": 1})
+        spec = experiment_spec("lose-etcd", "kill", members={"component": "etcd", "count": 1})
         with Experiment(cluster, spec, engine_for(cluster, spec)).running():
             cluster.resource("v1", "Namespace").list()  # the API still answers
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.faults.chaos.engines.nodes import NodesEngine, node_fault_spec
 from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
 from pytest_k8sha.faults.chaos.experiment import Experiment
-from pytest_k8sha.faults.chaos.spec import ExperimentSpec, OtherSide, order
+from pytest_k8sha.faults.chaos.spec import ExperimentSpec, OtherSide, experiment_spec
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -40,7 +40,7 @@ def pod_fault_spec(
         "container": container,
     }
     with_units = {key: f"{seconds:g}s" for key, seconds in durations.items()}
-    return order(
+    return experiment_spec(
         name,
         action,
         pods=selection,

@@ -520,10 +520,10 @@ def _fault_duration(manifest: dict[str, Any]) -> int | None:
     return max(0, units.duration(text) or 0)
 
 
-def order(name: str, action: str, **spec: Any) -> ExperimentSpec:
+def experiment_spec(name: str, action: str, **spec: Any) -> ExperimentSpec:
     """Builds the spec of an experiment in Python, with the keys and values of a file::
 
-        order("freeze-leader", "freeze", members={"component": "etcd", "which": "leader"}, hold="5s")
+        experiment_spec("freeze-leader", "freeze", members={"component": "etcd", "which": "leader"}, hold="5s")
 
     Raises pydantic's ``ValidationError``.
     """

@@ -57,9 +57,11 @@ class EndpointReplies:
     replies: Replies | None = None
 
 
-def query_endpoints(fleet_state: Overview, leads: Iterable[ResolvedName]) -> list[EndpointReplies]:
+def query_endpoints(
+    fleet_state: Overview, resolved_names: Iterable[ResolvedName]
+) -> list[EndpointReplies]:
     """Sends requests to every API server of the fleet and every declared service."""
-    endpoints = [*_api_server_endpoints(fleet_state), *_service_endpoints(leads)]
+    endpoints = [*_api_server_endpoints(fleet_state), *_service_endpoints(resolved_names)]
     requests = [endpoint.order for endpoint in endpoints if endpoint.order is not None]
     replies = iter(ask(requests, times=TIMES))
     results = []
@@ -141,11 +143,11 @@ def _service_endpoints(resolved_names: Iterable[ResolvedName]) -> Iterator[Endpo
     controls=NETWORK_CONTROLS,
     causes=[Cause("endpoint-unreachable")],
 )
-def judge_health(judge: Judge, visits: Iterable[EndpointReplies]) -> None:
+def judge_health(judge: Judge, endpoint_replies: Iterable[EndpointReplies]) -> None:
     """The check sends three requests to each API server, and to each address of each service. It
     fails when one of them gets no valid response, or a certificate for another name.
     """
-    for result in visits:
+    for result in endpoint_replies:
         if result.replies is None:
             judge.inconclusive(result.endpoint.ref, result.endpoint.problem)
             continue
@@ -169,12 +171,12 @@ def judge_health(judge: Judge, visits: Iterable[EndpointReplies]) -> None:
     controls=NETWORK_CONTROLS,
     causes=[Cause("endpoint-slow", "hygiene", "{object} {responds|respond} too slowly")],
 )
-def judge_latency(judge: Judge, visits: Iterable[EndpointReplies]) -> None:
+def judge_latency(judge: Judge, endpoint_replies: Iterable[EndpointReplies]) -> None:
     """The check fails when the median of three requests, each on a new connection, takes longer
     than `within` (1 s). The time includes the connection set-up and the handshake. An endpoint
     whose requests fail is inconclusive.
     """
-    for result in visits:
+    for result in endpoint_replies:
         if result.replies is None or result.replies.worst.outcome is not Outcome.OK:
             judge.inconclusive(
                 result.endpoint.ref, "its requests did not succeed, so no latency was measured"

@@ -36,8 +36,8 @@ if TYPE_CHECKING:
     clusters=2,
     causes=[Cause("changes-not-propagated")],
 )
-def check_removal(course: PropagationResult, judge: Judge) -> None:
-    judge_arrival(judge, course, ["removal"])
+def check_removal(propagation_trial: PropagationResult, judge: Judge) -> None:
+    judge_arrival(judge, propagation_trial, ["removal"])
 
 
 @check(
@@ -53,7 +53,9 @@ def check_removal(course: PropagationResult, judge: Judge) -> None:
     causes=[Cause("changes-not-propagated")],
 )
 def judge_arrival(
-    judge: Judge, course: PropagationResult, rounds: Sequence[str] = ("creation", "change")
+    judge: Judge,
+    propagation_trial: PropagationResult,
+    rounds: Sequence[str] = ("creation", "change"),
 ) -> None:
     """Checks that each round reached each cluster within the limit, as observed in that cluster.
 
@@ -66,29 +68,30 @@ def judge_arrival(
     The check fails when a change has not reached a cluster after `propagation.within` (300 s), or
     when the engine does not know the cluster.
     """
-    for name in course.strangers:
-        description = f"the engine {course.engine} does not manage it"
+    for name in propagation_trial.strangers:
+        description = f"the engine {propagation_trial.engine} does not manage it"
         judge.failed(ClusterSubject(name), seen=description, code="cluster-not-registered")
 
     for round_name in rounds:
-        for name, arrival in course.rounds[round_name].items():
+        for name, arrival in propagation_trial.rounds[round_name].items():
             cluster = ClusterSubject(name)
             subject = Subject(f"{round_name} in {cluster}", cluster)
             hi = arrival.after.hi if arrival.after.bounded else None
             judge.measure(
                 str(subject), arrival.after.lo if hi is None else hi, "s", arrival.after.lo, hi
             )
-            description = f"done after {arrival.after} s, {course.limit:g} s allowed"
+            description = f"done after {arrival.after} s, {propagation_trial.limit:g} s allowed"
             if hi is None:
-                engine_status = course.said[round_name].get(name) or "no problem"
+                engine_status = propagation_trial.said[round_name].get(name) or "no problem"
                 description = (
-                    f"not done after {arrival.after.lo:.1f} s, {course.limit:g} s allowed: {arrival.lacks}; "
-                    f"the engine {course.engine} reports: {engine_status}"
+                    f"not done after {arrival.after.lo:.1f} s, {propagation_trial.limit:g} s allowed: {arrival.lacks}; "
+                    f"the engine {propagation_trial.engine} reports: {engine_status}"
                 )
 
-            match arrival.verdict(course.limit):
+            match arrival.verdict(propagation_trial.limit):
                 case Verdict.PASSED if (
-                    round_name == "removal" and not course.rounds["creation"][name].after.bounded
+                    round_name == "removal"
+                    and not propagation_trial.rounds["creation"][name].after.bounded
                 ):
                     judge.inconclusive(
                         subject, "the objects never arrived there, so there was nothing to remove"
@@ -117,27 +120,29 @@ def judge_arrival(
     clusters=2,
     causes=[Cause("changes-not-propagated")],
 )
-def judge_exactness(judge: Judge, course: PropagationResult) -> None:
+def judge_exactness(judge: Judge, propagation_trial: PropagationResult) -> None:
     """Checks that the clusters are identical except for their overrides, and that those have the
     declared values.
 
     The check fails when a cluster does not get its own override value, or any other field differs.
     """
-    for name in course.clusters:
-        if name not in course.objects:
+    for name in propagation_trial.clusters:
+        if name not in propagation_trial.objects:
             judge.inconclusive(ClusterSubject(name), "the objects never arrived there")
 
     stripped = {}
     digests = []
-    for name, objects in course.objects.items():
-        stripped[name] = [without_marks(obj, course.marks) for obj in objects]
-        digests.append({"cluster": name, "digest": _digest(stripped[name], course.overrides)})
+    for name, objects in propagation_trial.objects.items():
+        stripped[name] = [without_marks(obj, propagation_trial.marks) for obj in objects]
+        digests.append(
+            {"cluster": name, "digest": _digest(stripped[name], propagation_trial.overrides)}
+        )
     judge.table("digests", digests)
 
     if len(stripped) < 2:
         return  # there is nothing to compare with
 
-    drifted = drift.compare(stripped, course.overrides)
+    drifted = drift.compare(stripped, propagation_trial.overrides)
     for name in stripped:
         own_drift = [difference for difference in drifted if difference.cluster == name]
         description = "; ".join(f"{difference.key} {difference.seen}" for difference in own_drift)
@@ -157,15 +162,15 @@ def judge_exactness(judge: Judge, course: PropagationResult) -> None:
     clusters=2,
     causes=[Cause("changes-not-propagated")],
 )
-def judge_steadiness(judge: Judge, course: PropagationResult) -> None:
+def judge_steadiness(judge: Judge, propagation_trial: PropagationResult) -> None:
     """Checks that no change was reverted after it arrived.
 
     The check watches a propagated change for `propagation.steady` (5 s).
     """
-    for name, problem in course.unseen.items():
+    for name, problem in propagation_trial.unseen.items():
         judge.inconclusive(ClusterSubject(name), problem)
-    for name, change in course.undone.items():
-        description = change or f"unchanged for {course.steady:g} s"
+    for name, change in propagation_trial.undone.items():
+        description = change or f"unchanged for {propagation_trial.steady:g} s"
         judge.that(not change, ClusterSubject(name), seen=description, code="change-reverted")
 
 

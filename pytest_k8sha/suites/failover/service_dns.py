@@ -198,7 +198,7 @@ def balanced(entries: Iterable[Mapping[str, Any]]) -> set[str]:
     ],
     reads=["ingresses.networking.k8s.io"],
 )
-def check_dns(fleet_overview: Overview, leads: list[ResolvedName], judge: Judge) -> None:
+def check_dns(fleet_overview: Overview, resolved_names: list[ResolvedName], judge: Judge) -> None:
     """The check fails when a service name does not resolve, or resolves to an address outside the
     clusters that may serve it. Each entry under `services` in the federation plan needs `object` or
     `addresses`, or it is inconclusive.
@@ -206,12 +206,14 @@ def check_dns(fleet_overview: Overview, leads: list[ResolvedName], judge: Judge)
     If a load balancer has a host name instead of an address, as on AWS, this machine's resolver
     looks it up. If the lookup fails, the check is inconclusive.
     """
-    judge_leads(judge, fleet_overview, leads)
+    judge_leads(judge, fleet_overview, resolved_names)
 
 
-def judge_leads(judge: Judge, fleet_state: Overview, leads: Iterable[ResolvedName]) -> None:
+def judge_leads(
+    judge: Judge, fleet_state: Overview, resolved_names: Iterable[ResolvedName]
+) -> None:
     """Checks that each name resolves, and only to addresses of the clusters that may serve it."""
-    dns_names = [resolved for resolved in leads if resolved.asked]
+    dns_names = [resolved for resolved in resolved_names if resolved.asked]
     if not dns_names:
         raise NotEvaluated(
             "no service with a name is declared", remedy="declare `services` in the federation plan"

@@ -50,7 +50,11 @@ REMEDIES = Remedies(
     ],
 )
 def check_server_loss(
-    cluster: Cluster, namespaces: list[str], demands: Thresholds, private_folder: Path, judge: Judge
+    cluster: Cluster,
+    namespaces: list[str],
+    thresholds: Thresholds,
+    private_folder: Path,
+    judge: Judge,
 ) -> None:
     """The check asks the servers for their erasure sets. Within the time limit of the `objects`
     experiment (60 s), reads and writes must succeed with one server lost, and after the restart.
@@ -76,7 +80,7 @@ def check_server_loss(
     - A server that hangs is not tested. It can block downloads, because MinIO waits 30 s for its
       drive on each one. A liveness probe on `/minio/health/live` restarts such a server.
     """
-    lose_servers(cluster, judge, namespaces, demands["objects"].within, private_folder)
+    lose_servers(cluster, judge, namespaces, thresholds["objects"].within, private_folder)
 
 
 def lose_servers(

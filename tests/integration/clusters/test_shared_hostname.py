@@ -15,7 +15,7 @@ from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.engines.control_plane import MembersEngine
-from pytest_k8sha.faults.chaos.spec import order
+from pytest_k8sha.faults.chaos.spec import experiment_spec
 from pytest_k8sha.faults.probes.cluster_health import control_plane
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability.control_plane import api_servers, leader_election
@@ -130,7 +130,9 @@ def test_an_experiment_on_a_leader_selects_its_member(cluster: Cluster) -> None:
     before = {component: holder(cluster, component) for component in control_plane.LEADERS}
 
     for component in control_plane.LEADERS:
-        experiment = order("leader", "kill", members={"component": component, "which": "leader"})
+        experiment = experiment_spec(
+            "leader", "kill", members={"component": component, "which": "leader"}
+        )
         (target,) = MembersEngine(cluster).resolve(experiment).targets
         cluster.faults.kill(component, target.member)
 

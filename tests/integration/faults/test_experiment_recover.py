@@ -35,7 +35,7 @@ HEAD = """
 import sys
 from pytest_k8sha.faults.chaos.engines.registry import engine_for
 from pytest_k8sha.faults.chaos.experiment import Experiment
-from pytest_k8sha.faults.chaos.spec import order
+from pytest_k8sha.faults.chaos.spec import experiment_spec
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.run import RunFolder
 from pytest_k8sha.clusters.providers.base import ClusterState
@@ -82,7 +82,9 @@ node, space = sys.argv[1:]
 web = Workload(cluster.resource("apps/v1", "Deployment").get("web", space))
 place = data_persistence.DataFolder(space, "app=nobody", "web", "/data", "a claim")
 mark = {{"of": MARK, "place": asdict(place), "word": "k8sha-mark"}}
-drain = order("killed", "drain", nodes={{"names": [node]}}, blastRadius="100%", accept=["outage"])
+drain = experiment_spec(
+    "killed", "drain", nodes={{"names": [node]}}, blastRadius="100%", accept=["outage"]
+)
 with StateRecorder(cluster) as film, RolloutManager(cluster, [web], seconds=300) as updates:
     updates.restart(film)
     with Experiment(cluster, drain, NodesEngine(cluster, partly=True), within=updates._lock).running():

@@ -31,7 +31,7 @@ from pytest_k8sha.faults.chaos.engines.control_plane import DONE, MembersEngine,
 from pytest_k8sha.faults.chaos.engines.registry import engine_for
 from pytest_k8sha.faults.chaos.experiment import Aborted, Experiment, NotRecovered
 from pytest_k8sha.faults.chaos.preflight import Refused
-from pytest_k8sha.faults.chaos.spec import ExperimentSpec, order
+from pytest_k8sha.faults.chaos.spec import ExperimentSpec, experiment_spec
 from pytest_k8sha.faults.probes.cluster_health.control_plane import LEADERS
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability.control_plane import (
@@ -112,7 +112,7 @@ class Nothing(ChaosEngine):
 def test_the_leader_of_etcd_is_stopped_and_comes_back(cluster: Cluster, tmp_path: Path) -> None:
     """The whole way: the leader is found, stopped, seen not to answer, written past, started, and all agree again."""
     before = etcd_leader(cluster)
-    wanted = order(
+    wanted = experiment_spec(
         "leader", "stop", members={"component": "etcd", "which": "leader"}, blastRadius="34%"
     )
     made = experiment(cluster, tmp_path, wanted)
@@ -151,7 +151,7 @@ def test_the_leader_of_etcd_is_stopped_and_comes_back(cluster: Cluster, tmp_path
 
 def test_a_frozen_api_server_is_measured(cluster: Cluster, tmp_path: Path) -> None:
     """A stopped process accepts connections and says nothing: that is seen at its own address, and not a refusal."""
-    wanted = order(
+    wanted = experiment_spec(
         "frozen",
         "freeze",
         members={"component": "kube-apiserver", "numbers": [1]},
@@ -164,7 +164,7 @@ def test_a_frozen_api_server_is_measured(cluster: Cluster, tmp_path: Path) -> No
 
 def test_a_restart_is_another_process(cluster: Cluster, tmp_path: Path) -> None:
     """A restart does not last: it is proved by another process, and no longer looked for afterwards."""
-    wanted = order(
+    wanted = experiment_spec(
         "again",
         "restart",
         members={"component": "kube-scheduler", "numbers": [0]},
@@ -177,7 +177,7 @@ def test_a_restart_is_another_process(cluster: Cluster, tmp_path: Path) -> None:
 
 def test_a_member_that_is_cut_off_knows_of_no_leader(cluster: Cluster, tmp_path: Path) -> None:
     """Cut off from its peers the leader gives up, which it says itself; the others write on, and it follows again."""
-    wanted = order(
+    wanted = experiment_spec(
         "alone", "cut", members={"component": "etcd", "which": "leader"}, blastRadius="34%"
     )
     made = experiment(cluster, tmp_path, wanted)
@@ -195,7 +195,7 @@ def test_an_api_server_that_is_cut_off_from_etcd_is_left_out(
     cluster: Cluster, tmp_path: Path
 ) -> None:
     """Its own check of etcd fails, and the stable address goes on without it."""
-    wanted = order(
+    wanted = experiment_spec(
         "blind", "cut", members={"component": "kube-apiserver", "numbers": [2]}, blastRadius="34%"
     )
     made = experiment(cluster, tmp_path, wanted)
@@ -213,7 +213,7 @@ def test_a_slow_link_is_measured_by_a_read_that_needs_a_quorum(
 ) -> None:
     """50 ms in each direction are a round trip of 100 ms: no read by quorum at that member is quicker."""
     spec = {"members": {"component": "etcd", "which": "followers", "count": 1}, "latency": "50ms"}
-    made = experiment(cluster, tmp_path, order("slow", "delay", **spec))
+    made = experiment(cluster, tmp_path, experiment_spec("slow", "delay", **spec))
     made.run()
     assert "a read at etcd member-" in made.report.effect
     least = int(made.report.effect.partition("takes ")[2].partition(" ms")[0])
@@ -224,7 +224,7 @@ def test_a_full_etcd_takes_writes_again(cluster: Cluster, tmp_path: Path) -> Non
     """Filled up to its quota it raises NOSPACE and refuses writes; once compacted, defragmented and disarmed it takes
     them, and its store is small again."""
     spec = {"component": "etcd", "numbers": [0]}
-    wanted = order("full", "fill", members=spec, blastRadius="50%", accept=["outage"])
+    wanted = experiment_spec("full", "fill", members=spec, blastRadius="50%", accept=["outage"])
     maps = cluster.resource("v1", "ConfigMap")
     with experiment(cluster, tmp_path, wanted).running() as live:
         assert "NOSPACE is raised by" in live.report.effect
@@ -261,7 +261,7 @@ def test_the_preflight_refuses(
     cluster: Cluster, tmp_path: Path, spec: dict[str, Any], said: str
 ) -> None:
     """A quorum, a component or a blast radius that would be lost, zero targets and unknown members: nothing is made."""
-    made = experiment(cluster, tmp_path, order("too-much", "stop", **spec))
+    made = experiment(cluster, tmp_path, experiment_spec("too-much", "stop", **spec))
     with pytest.raises(UsageError, match=said), made.running():
         pytest.fail("it went on")
     # The lock alone.
@@ -272,7 +272,7 @@ def test_what_was_not_measured_was_not_injected(cluster: Cluster, tmp_path: Path
     """A fault without effect, and one of which nothing can be seen, are inconclusive; both are taken back."""
     for effective in (False, None):
         engine = Nothing(effective=effective)
-        wanted = order("nil", "stop", members={"component": "etcd"}, proveWithin="300ms")
+        wanted = experiment_spec("nil", "stop", members={"component": "etcd"}, proveWithin="300ms")
         with pytest.raises(
             Inconclusive,
             match=r"the effect of the fault was not measured within 0\.3 s: nothing happened",
@@ -286,7 +286,10 @@ def test_a_fault_that_ends_by_itself_is_inconclusive(cluster: Cluster, tmp_path:
     """When the effect is gone before the fault is taken back, what was measured meanwhile means nothing."""
     engine = Nothing(effective=True)
     made = experiment(
-        cluster, tmp_path, order("short", "stop", members={"component": "etcd"}), engine=engine
+        cluster,
+        tmp_path,
+        experiment_spec("short", "stop", members={"component": "etcd"}),
+        engine=engine,
     )
     with pytest.raises(Inconclusive, match="ended before it was undone"), made.running():
         engine.effective = False
@@ -302,7 +305,7 @@ def test_an_abort_takes_back(
 ) -> None:
     """From the injection on the abort predicate ends the fault at once when it holds, and when it has no data."""
     engine = Nothing(effective=True)
-    wanted = order("held", "stop", members={"component": "etcd"}, hold="5m")
+    wanted = experiment_spec("held", "stop", members={"component": "etcd"}, hold="5m")
 
     def abort() -> Observation:
         return (
@@ -321,7 +324,7 @@ def test_an_abort_takes_back(
 def test_errors_on_the_way_back_are_all_reported(cluster: Cluster, tmp_path: Path) -> None:
     """A fault that cannot be taken back is an error of its own, and a note beside an error that came before it."""
     engine = Nothing(effective=True, stuck=True)
-    wanted = order("stuck", "stop", members={"component": "etcd"})
+    wanted = experiment_spec("stuck", "stop", members={"component": "etcd"})
     with pytest.raises(NotRecovered, match="it does not let go"):
         experiment(cluster, tmp_path, wanted, engine=engine).run()
     with (
@@ -338,7 +341,7 @@ def test_not_steady_before_is_inconclusive_and_nothing_is_made(
     """Where all is not well beforehand nothing is injected: it would be blamed for what was there before."""
     monkeypatch.setattr("pytest_k8sha.faults.chaos.experiment.SETTLE", 0.3)
     engine = Nothing(effective=True)
-    wanted = order("ill", "stop", members={"component": "etcd"})
+    wanted = experiment_spec("ill", "stop", members={"component": "etcd"})
     ill = lambda: Observation(holds=False, seen="the shop is closed")  # noqa: E731
     with pytest.raises(
         Inconclusive,
@@ -350,7 +353,7 @@ def test_not_steady_before_is_inconclusive_and_nothing_is_made(
 
 def test_one_experiment_at_a_time(cluster: Cluster, tmp_path: Path) -> None:
     """A second experiment is told who holds the cluster: by the file on this machine, by the Lease on another one."""
-    wanted = order("first", "stop", members={"component": "etcd"})
+    wanted = experiment_spec("first", "stop", members={"component": "etcd"})
     with experiment(cluster, tmp_path, wanted, engine=Nothing(effective=True)).running():
         with pytest.raises(lock.Locked, match="another process on this machine"):
             experiment(cluster, tmp_path, wanted, engine=Nothing()).run()
@@ -385,7 +388,7 @@ def test_an_expired_lock_is_taken_over(cluster: Cluster, tmp_path: Path) -> None
         },
     }
     leases.create(stale, lock.NAMESPACE)
-    wanted = order("next", "stop", members={"component": "etcd"})
+    wanted = experiment_spec("next", "stop", members={"component": "etcd"})
     with experiment(cluster, tmp_path, wanted, engine=Nothing(effective=True)).running():
         held = leases.get(lock.NAME, lock.NAMESPACE)
         assert held["spec"]["holderIdentity"].startswith("r-experiment/")
@@ -399,7 +402,7 @@ def test_below_disrupt_nothing_is_done(
     low = Cluster(
         cluster.state, cluster.provider, run=cluster.run, private=tmp_path, ceiling=Impact.EXERCISE
     )
-    wanted = order("low", "stop", members={"component": "etcd"})
+    wanted = experiment_spec("low", "stop", members={"component": "etcd"})
     with pytest.raises(NotEvaluated, match="faults need disrupt"):
         experiment(low, tmp_path, wanted, engine=Nothing()).run()
     etcd = Etcd(three_members.provider.etcd(three_members.state), Impact.EXERCISE)
@@ -422,7 +425,7 @@ def test_what_is_not_ours_is_refused(cluster: Cluster, tmp_path: Path) -> None:
         private=tmp_path,
         ceiling=Impact.DISRUPT,
     )
-    wanted = order("theirs", "stop", members={"component": "etcd"})
+    wanted = experiment_spec("theirs", "stop", members={"component": "etcd"})
     with pytest.raises(Refused, match="was not created by k8sha"):
         Experiment(theirs, wanted, Nothing()).preflight()
 

@@ -20,7 +20,7 @@ from pytest_k8sha.faults.chaos.engines.nodes import NodesEngine
 from pytest_k8sha.faults.chaos.engines.registry import engine_for
 from pytest_k8sha.faults.chaos.experiment import Aborted, Blocked, Experiment, NotRecovered
 from pytest_k8sha.faults.chaos.preflight import Refused
-from pytest_k8sha.faults.chaos.spec import ExperimentSpec, order
+from pytest_k8sha.faults.chaos.spec import ExperimentSpec, experiment_spec
 from pytest_k8sha.faults.probes.cluster_health import canary
 from pytest_k8sha.rules.workloads.inventory import read
 from tests.integration.helpers import quotas
@@ -107,7 +107,7 @@ def test_a_pod_is_taken_and_made_up_for(
 ) -> None:
     """One of three goes, which is proved; the steady state comes back by itself, with another pod."""
     before = {p["metadata"]["uid"] for p in ready(cluster, space)}
-    wanted = order("one", action, pods={"namespaces": [space], "count": 1})
+    wanted = experiment_spec("one", action, pods={"namespaces": [space], "count": 1})
     report = experiment(cluster, tmp_path, wanted).run()
     assert report.notes["blast radius"] == "1 of 3 pods of their workloads (33 %)"
     assert action in report.effect
@@ -117,7 +117,9 @@ def test_a_pod_is_taken_and_made_up_for(
 def test_what_breaks_a_budget_is_refused(cluster: Cluster, space: str, tmp_path: Path) -> None:
     """Two of three at once, or none: nothing is changed, and every reason is told."""
     before = {p["metadata"]["uid"] for p in ready(cluster, space)}
-    two = order("two", "delete", pods={"namespaces": [space], "count": 2}, blastRadius="70%")
+    two = experiment_spec(
+        "two", "delete", pods={"namespaces": [space], "count": 2}, blastRadius="70%"
+    )
     with pytest.raises(Refused, match="needs 2 healthy, and 1 of 3 would remain"):
         experiment(cluster, tmp_path, two).run()
     for strange, told in (
@@ -129,14 +131,14 @@ def test_what_breaks_a_budget_is_refused(cluster: Cluster, space: str, tmp_path:
         ({"namespaces": ["shopp"]}, f"no such namespace shopp; there are .*{space}"),
     ):
         with pytest.raises(Refused, match=told):
-            experiment(cluster, tmp_path, order("none", "delete", pods=strange)).run()
+            experiment(cluster, tmp_path, experiment_spec("none", "delete", pods=strange)).run()
     assert {p["metadata"]["uid"] for p in ready(cluster, space)} == before
 
 
 def test_a_cordon_is_journalled_and_taken_back(cluster: Cluster, tmp_path: Path) -> None:
     """The journal holds the way back while the node takes no pods, and nothing afterwards."""
     node = cluster.resource("v1", "Node").list()[0]["metadata"]["name"]
-    wanted = order("closed", "cordon", nodes={"names": [node]})
+    wanted = experiment_spec("closed", "cordon", nodes={"names": [node]})
     with experiment(cluster, tmp_path, wanted).running():
         assert cluster.resource("v1", "Node").get(node)["spec"]["unschedulable"] is True
         assert open_faults(tmp_path) == [f"Node {node}"]
@@ -149,7 +151,9 @@ def test_a_drain_evicts_and_tells_what_stays(cluster: Cluster, space: str, tmp_p
     nobody moves: that is no drain, and it says who stays. It ends early when the abort predicate holds, and counts for
     a check that judges it by what was blocked."""
     node = ready(cluster, space)[0]["spec"]["nodeName"]
-    wanted = order("empty", "drain", nodes={"names": [node]}, proveWithin="30s", accept=["outage"])
+    wanted = experiment_spec(
+        "empty", "drain", nodes={"names": [node]}, proveWithin="30s", accept=["outage"]
+    )
     engine = NodesEngine(cluster)
     bare = {**canary.deployment("bare")["spec"]["template"], "metadata": {"name": "bare"}}
     bare["spec"] = {**bare["spec"], "nodeName": node}
@@ -171,13 +175,17 @@ def test_a_drain_evicts_and_tells_what_stays(cluster: Cluster, space: str, tmp_p
         "web", {"spec": {"minAvailable": 3}}, space
     )
     node = ready(cluster, space)[0]["spec"]["nodeName"]
-    wanted = order("stuck", "drain", nodes={"names": [node]}, proveWithin="30s", accept=["outage"])
+    wanted = experiment_spec(
+        "stuck", "drain", nodes={"names": [node]}, proveWithin="30s", accept=["outage"]
+    )
     with pytest.raises(Blocked, match=f"PodDisruptionBudget {space}/web"):
         experiment(cluster, tmp_path, wanted).run()
     engine = NodesEngine(cluster, partly=True)
     Experiment(cluster, wanted, engine, folder=tmp_path / "locks").run()
     assert any(t.namespace == space and why.startswith("429") for t, why in engine.blocked.items())
-    wanted = order("long", "drain", nodes={"names": [node]}, proveWithin="10m", accept=["outage"])
+    wanted = experiment_spec(
+        "long", "drain", nodes={"names": [node]}, proveWithin="10m", accept=["outage"]
+    )
     engine = NodesEngine(cluster)
     told = lambda: Observation(bool(engine.blocked), "somebody waits")  # noqa: E731
     with pytest.raises(Aborted, match="somebody waits"):
@@ -194,7 +202,7 @@ def test_a_pod_that_does_not_come_back_is_missed(
     eventually(lambda: len(ready(cluster, space)) == 4, what="one more", timeout=60)
     quotas.fill(cluster, space)
     chosen = {"namespaces": [space], "selector": body["spec"]["selector"]}
-    wanted = order(
+    wanted = experiment_spec(
         "missed", "delete", pods=chosen, blastRadius="100%", recoverWithin="3s", accept=["outage"]
     )
     with pytest.raises(NotRecovered, match=rf"ReplicaSet {space}/alone has 0 ready, down from 1"):
@@ -205,7 +213,7 @@ def test_a_lost_node_is_proved_by_the_cluster(cluster: Cluster, tmp_path: Path) 
     """The effect is that the cluster notices, not that the fault was ordered; the steady state is a node that is back
     without taints."""
     nodes = [n["metadata"]["name"] for n in cluster.resource("v1", "Node").list()]
-    wanted = order(
+    wanted = experiment_spec(
         "lost", "stop", nodes={"names": nodes[:1]}, proveWithin="60s", accept=["outage", "budget"]
     )
     with experiment(cluster, tmp_path, wanted).running() as live:
@@ -220,11 +228,15 @@ def test_bad_input_changes_nothing(cluster: Cluster, tmp_path: Path) -> None:
     with pytest.raises(UsageError, match="no such namespace"):
         read(cluster, ["shopp"])
     with pytest.raises(UsageError, match="no such node"):
-        experiment(cluster, tmp_path, order("lost", "stop", nodes={"names": ["elsewhere"]})).run()
+        experiment(
+            cluster, tmp_path, experiment_spec("lost", "stop", nodes={"names": ["elsewhere"]})
+        ).run()
     with pytest.raises(Refused, match="no such zone nowhere; there are local-a, local-b"):
-        experiment(cluster, tmp_path, order("lost", "stop", nodes={"zone": "nowhere"})).run()
+        experiment(
+            cluster, tmp_path, experiment_spec("lost", "stop", nodes={"zone": "nowhere"})
+        ).run()
     node = cluster.resource("v1", "Node").list()[0]["metadata"]["name"]
-    hasty = order(
+    hasty = experiment_spec(
         "hasty", "stop", nodes={"names": [node]}, proveWithin="100ms", accept=["outage", "budget"]
     )
     with pytest.raises(Inconclusive, match="not measured within"):

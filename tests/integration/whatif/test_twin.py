@@ -45,12 +45,14 @@ from tests.integration.helpers.copies import SPEC, leaks, opened, wait
 USER_TEST = """
 from pytest_k8sha.faults.chaos.engines.registry import engine_for
 from pytest_k8sha.faults.chaos.experiment import Experiment
-from pytest_k8sha.faults.chaos.spec import order
+from pytest_k8sha.faults.chaos.spec import experiment_spec
 
 
 def test_during_a_fault(cluster):
     risks = ["outage", "budget", "foreign"]
-    spec = order("zone", "stop", nodes={"zone": "local-a"}, blastRadius="100%", accept=risks, proveWithin="120s")
+    spec = experiment_spec(
+        "zone", "stop", nodes={"zone": "local-a"}, blastRadius="100%", accept=risks, proveWithin="120s"
+    )
     with Experiment(cluster, spec, engine_for(cluster, spec)).running() as live:
         live.hold(1)
         assert cluster.get("deployment/web", "shop")["status"].get("readyReplicas")

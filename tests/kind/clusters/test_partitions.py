@@ -8,7 +8,7 @@ from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.faults.chaos.engines.registry import engine_for
 from pytest_k8sha.faults.chaos.experiment import Experiment
-from pytest_k8sha.faults.chaos.spec import order
+from pytest_k8sha.faults.chaos.spec import experiment_spec
 from tests.kind import kind_clusters
 
 API = "10.96.0.1:443"
@@ -47,7 +47,7 @@ def partition(cluster, pods, *, peer="", api=False):
         }
 
     other = {"pods": role(peer) if peer else None, "apiServer": api}
-    spec = order(
+    spec = experiment_spec(
         "cut",
         "partition",
         pods=role("primary"),

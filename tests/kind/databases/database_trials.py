@@ -143,7 +143,7 @@ class Trials:
             "databases": self.databases(
                 *(str(setup.name) for setup in self.setups if check in setup.checks)
             ),
-            "demands": traffic_thresholds.read([f"leader within {self.within}"]),
+            "thresholds": traffic_thresholds.read([f"leader within {self.within}"]),
             "private_folder": self.folder,
             "judge": judge,
         }

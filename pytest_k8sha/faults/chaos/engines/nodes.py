@@ -22,7 +22,7 @@ from pytest_k8sha.faults.chaos.engines.blocking_budgets import (
 )
 from pytest_k8sha.faults.chaos.engines.partition import api_endpoints, provider_partitions
 from pytest_k8sha.faults.chaos.engines.pods import evict
-from pytest_k8sha.faults.chaos.spec import ExperimentSpec, Nodes, order
+from pytest_k8sha.faults.chaos.spec import ExperimentSpec, Nodes, experiment_spec
 from pytest_k8sha.rules.workloads.cluster_nodes import node_roles
 from pytest_k8sha.rules.workloads.model import CONTROL_PLANE, ZONE
 
@@ -42,7 +42,7 @@ def node_fault_spec(name: str, action: str, nodes: Iterable[str], within: float)
     accepts outages and PodDisruptionBudget violations, because the calling check reports them."""
     accept = ["outage", "budget", "foreign"]
     timeouts = {"proveWithin": f"{within:g}s", "recoverWithin": "180s"}
-    return order(
+    return experiment_spec(
         name, action, nodes={"names": sorted(nodes)}, blastRadius="100%", accept=accept, **timeouts
     )
 

@@ -46,7 +46,7 @@ def engine_for(
 ) -> ChaosEngine:
     """Returns a new engine for the experiment::
 
-        spec = order("lose-a-node", "stop", nodes={"count": 1}, hold="20s")
+        spec = experiment_spec("lose-a-node", "stop", nodes={"count": 1}, hold="20s")
         Experiment(cluster, spec, engine_for(cluster, spec)).run()
 
     ``more`` adds engines by API group, as the ``pytest_k8sha_chaos_engines`` hook does.

@@ -141,7 +141,7 @@ def _copy_of(kind: Kind, obj: Object) -> Object:
     causes=[Cause("webhook-blocks-writes")],
 )
 def check_replica_loss(
-    cluster: Cluster, namespaces: list[str], demands: Thresholds, judge: Judge
+    cluster: Cluster, namespaces: list[str], thresholds: Thresholds, judge: Judge
 ) -> None:
     """The check gracefully deletes the pods behind each webhook's Service while it sends five writes a
     second that the webhook must admit. It deletes up to three pods, one at a time, because an API
@@ -157,7 +157,7 @@ def check_replica_loss(
       webhook, or by another webhook that has only one pod.
     - A webhook whose rules match no existing object, or only new Secrets, is inconclusive.
     """
-    lose_replica(cluster, judge, demands["webhook"], namespaces)
+    lose_replica(cluster, judge, thresholds["webhook"], namespaces)
 
 
 def lose_replica(

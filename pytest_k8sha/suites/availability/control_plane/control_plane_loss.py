@@ -67,31 +67,34 @@ _POLL_INTERVAL = 0.02
         Cause("too-few-api-servers", code="too-few-api-servers"),
     ],
 )
-def api_servers(bench: LossMeasurement) -> None:
+def api_servers(loss_measurement: LossMeasurement) -> None:
     """Each API server in turn gets one fault: it is killed, frozen (SIGSTOP) or disconnected from
     its etcd. On a cluster without `links=true`, it is stopped instead of disconnected. Then one is
     restarted. The goal `api` sets the time limit.
     """
-    count = len(control_plane.endpoints(bench.cluster))
+    count = len(control_plane.endpoints(loss_measurement.cluster))
     if count < 2:
         observation = f"{count} running: losing it takes the API down"
-        bench.judge.failed(
+        loss_measurement.judge.failed(
             ObjectRef.for_name("kube-apiserver"),
             seen=observation,
             code=f"too-few-api-servers:{count}",
         )
         return
 
-    can_cut_links = "faults:links" in bench.cluster.capabilities.known
+    can_cut_links = "faults:links" in loss_measurement.cluster.capabilities.known
     actions = ("kill", "freeze", "cut" if can_cut_links else "stop")
     losses = [(member, actions[member % len(actions)]) for member in range(count)]
     losses.append((0, "restart"))
-    with bench.watched("api", "API while an API server is lost", "kube-apiserver") as (probe, _):
+    with loss_measurement.watched("api", "API while an API server is lost", "kube-apiserver") as (
+        probe,
+        _,
+    ):
         for member, action in losses:
             spec = {"component": "kube-apiserver", "numbers": [member]}
             name = f"api-{member}-{action}"
-            experiment = bench.experiment(name, action, members=spec, blastRadius="50%")
-            with bench.lost("api", probe, experiment):
+            experiment = loss_measurement.experiment(name, action, members=spec, blastRadius="50%")
+            with loss_measurement.lost("api", probe, experiment):
                 pass  # `lost` holds the fault until the API has recovered or exceeded the limit
 
 
@@ -107,14 +110,14 @@ def api_servers(bench: LossMeasurement) -> None:
     requires=["faults:members", "etcd:reachable"],
     causes=[Cause("etcd-failover-fails")],
 )
-def store_members(bench: LossMeasurement) -> None:
+def store_members(loss_measurement: LossMeasurement) -> None:
     """Kills the etcd leader, freezes the next one and restarts a follower. If the quorum tolerates
     the loss of several members, also kills that many at once.
 
     Writes must continue, and no acknowledged write may be lost. The goal `writes` sets the time
     limit.
     """
-    if not _can_lose_member(bench):
+    if not _can_lose_member(loss_measurement):
         return
 
     leader = {"which": "leader"}
@@ -124,15 +127,20 @@ def store_members(bench: LossMeasurement) -> None:
         ("next-leader", "freeze", leader),
         ("follower", "restart", follower),
     ]
-    tolerated = (len(bench.cluster.etcd) - 1) // 2
+    tolerated = (len(loss_measurement.cluster.etcd) - 1) // 2
     if tolerated > 1:
         losses.append((f"{tolerated}-at-once", "kill", {}))
 
-    with bench.watched("writes", "writes while a member of etcd is lost", "etcd") as (probe, _):
+    with loss_measurement.watched("writes", "writes while a member of etcd is lost", "etcd") as (
+        probe,
+        _,
+    ):
         for name, action, which in losses:
             spec = {"component": "etcd", "count": 1 if which else tolerated, **which}
-            experiment = bench.experiment(f"etcd-{name}", action, members=spec, blastRadius="50%")
-            with bench.lost("writes", probe, experiment):
+            experiment = loss_measurement.experiment(
+                f"etcd-{name}", action, members=spec, blastRadius="50%"
+            )
+            with loss_measurement.lost("writes", probe, experiment):
                 pass  # `lost` holds the fault until writes have recovered or exceeded the limit
 
 
@@ -147,19 +155,24 @@ def store_members(bench: LossMeasurement) -> None:
     requires=["faults:links", "etcd:reachable"],
     causes=[Cause("etcd-failover-fails")],
 )
-def cut_off(bench: LossMeasurement) -> None:
+def cut_off(loss_measurement: LossMeasurement) -> None:
     """Partitions the etcd leader from its peers. It must accept no write, the others must continue,
     and it must rejoin. The goal `writes` sets the time limit.
     """
-    if not _can_lose_member(bench):
+    if not _can_lose_member(loss_measurement):
         return
 
-    cluster = bench.cluster
-    judge = bench.judge
+    cluster = loss_measurement.cluster
+    judge = loss_measurement.judge
     spec = {"component": "etcd", "which": "leader"}
-    with bench.watched("writes", "writes while a member of etcd is cut off", "etcd") as (probe, _):
-        experiment = bench.experiment("etcd-alone", "cut", members=spec, blastRadius="50%")
-        with bench.lost("writes", probe, experiment) as live:
+    with loss_measurement.watched("writes", "writes while a member of etcd is cut off", "etcd") as (
+        probe,
+        _,
+    ):
+        experiment = loss_measurement.experiment(
+            "etcd-alone", "cut", members=spec, blastRadius="50%"
+        )
+        with loss_measurement.lost("writes", probe, experiment) as live:
             [target] = live.report.targets
             subject = Subject(f"{target}, alone", target)
             value = b"no member may acknowledge this"
@@ -195,26 +208,26 @@ def cut_off(bench: LossMeasurement) -> None:
     requires=["faults:members", "etcd:reachable"],
     causes=[Cause("etcd-failover-fails")],
 )
-def check_quorum_loss(bench: LossMeasurement) -> None:
+def check_quorum_loss(loss_measurement: LossMeasurement) -> None:
     """In this check, members are killed until the quorum is lost, and no write may be acknowledged.
     After one member returns, writes must succeed and none may be lost. Then the same number of
     members is restarted at once. The goal `quorum` sets the time limit.
     """
-    quorum(bench)
+    quorum(loss_measurement)
 
 
-def quorum(bench: LossMeasurement, actions: Iterable[str] = ("kill", "restart")) -> None:
+def quorum(loss_measurement: LossMeasurement, actions: Iterable[str] = ("kill", "restart")) -> None:
     """Fails enough etcd members to lose the quorum, once for each action (`DONE`), then restores one member.
 
     Measures the time from its return to the first acknowledged write, and verifies the ledger. Stops after the first
     action that fails the check.
     """
-    if not _can_lose_member(bench):
+    if not _can_lose_member(loss_measurement):
         return
 
     for action in actions:
-        _lose_quorum(bench, action)
-        if bench.judge.count()[Verdict.FAILED]:
+        _lose_quorum(loss_measurement, action)
+        if loss_measurement.judge.count()[Verdict.FAILED]:
             return
 
 
@@ -335,16 +348,16 @@ def _judge_no_acknowledgement(
     requires=["faults:links", "etcd:reachable"],
     causes=[Cause("etcd-failover-fails")],
 )
-def election(bench: LossMeasurement) -> None:
+def election(loss_measurement: LossMeasurement) -> None:
     """Kills the etcd leader in a network with a round trip of 100 ms, and measures the time without
     a leader. The goal `election` sets the time limit.
     """
-    if not _can_lose_member(bench):
+    if not _can_lose_member(loss_measurement):
         return
 
-    judge = bench.judge
-    goal = bench.goals["election"]
-    slow = bench.experiment(
+    judge = loss_measurement.judge
+    goal = loss_measurement.goals["election"]
+    slow = loss_measurement.experiment(
         "slow-network",
         "delay",
         members={"component": "etcd"},
@@ -354,14 +367,16 @@ def election(bench: LossMeasurement) -> None:
     with slow.judged(judge) as outer:
         judge.passed("the network between members", outer.report.effect)
         spec = {"component": "etcd", "which": "leader"}
-        killed = bench.experiment(
+        killed = loss_measurement.experiment(
             "leader-dies", "kill", members=spec, blastRadius="50%", within=outer
         )
-        before = members.look(bench.cluster.etcd)
+        before = members.look(loss_measurement.cluster.etcd)
         with killed.judged(judge) as live:
             [target] = live.report.targets
             survivors = [
-                member for member in range(len(bench.cluster.etcd)) if member != target.member
+                member
+                for member in range(len(loss_measurement.cluster.etcd))
+                if member != target.member
             ]
             old_leader = before[target.member].status
             # The old leader, still reported by the others, would look like a new one.
@@ -370,7 +385,7 @@ def election(bench: LossMeasurement) -> None:
 
             began, ended = live.report.injected
             lo, hi = _await_election(
-                bench.cluster, survivors, old_leader.member, began, ended, 3 * goal
+                loss_measurement.cluster, survivors, old_leader.member, began, ended, 3 * goal
             )
 
     if hi is None:

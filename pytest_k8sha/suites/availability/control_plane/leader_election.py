@@ -16,7 +16,7 @@ from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.faults.chaos.engines.control_plane import DONE, MembersEngine
 from pytest_k8sha.faults.chaos.experiment import Experiment
-from pytest_k8sha.faults.chaos.spec import order
+from pytest_k8sha.faults.chaos.spec import experiment_spec
 from pytest_k8sha.faults.probes.cluster_health import canary, control_plane, managed_control_plane
 from pytest_k8sha.faults.probes.cluster_health.leader_leases import judge_leaders
 from pytest_k8sha.faults.probes.interval import Interval
@@ -358,7 +358,7 @@ def kill_leaders(
                 "component": SERVER if leader.action == "cut" else leader.name,
                 "numbers": [leader.member],
             }
-            manifest = order(
+            manifest = experiment_spec(
                 f"{leader.name}-leader",
                 leader.action,
                 members=members,

@@ -13,7 +13,7 @@ from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.chaos.engines.registry import engine_for
 from pytest_k8sha.faults.chaos.experiment import Experiment
-from pytest_k8sha.faults.chaos.spec import order
+from pytest_k8sha.faults.chaos.spec import experiment_spec
 from pytest_k8sha.faults.probes.api import apiwrite
 from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
 from pytest_k8sha.faults.probes.data_loss.loss import compare
@@ -55,7 +55,7 @@ class LossMeasurement:
         self, name: str, action: str, *, within: Experiment | None = None, **spec: Any
     ) -> Experiment:
         """Returns an experiment that has not started, with the engine that can inject its fault."""
-        manifest = order(name, action, **spec)
+        manifest = experiment_spec(name, action, **spec)
         return Experiment(self.cluster, manifest, engine_for(self.cluster, manifest), within=within)
 
     @contextmanager

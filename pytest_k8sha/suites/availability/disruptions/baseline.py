@@ -54,7 +54,9 @@ NOT_PROBED = (
         )
     ],
 )
-def check_services(cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge) -> None:
+def check_services(
+    cluster: Cluster, current_inventory: Inventory, thresholds: Thresholds, judge: Judge
+) -> None:
     """The check detects a ready replica that returns errors by the share of requests that fail. Each
     Service gets at least 110 requests, and more if one fails.
 
@@ -78,7 +80,7 @@ def check_services(cluster: Cluster, present: Inventory, demands: Thresholds, ju
     above the baseline (Fisher's exact test, p < 0.001). With 30 requests, an error rate of a few
     percent often goes unnoticed.
     """
-    probe_services(cluster, judge, present, demands["calm"])
+    probe_services(cluster, judge, current_inventory, thresholds["calm"])
 
 
 def probe_services(

@@ -87,12 +87,14 @@ class DrainResult:
     requires=["nodes>=2"],
     causes=[Cause("cordon-ignored", "maintenance", "{object} got a new pod while cordoned")],
 )
-def check_cordon(cluster: Cluster, namespace: str, present: Inventory, judge: Judge) -> None:
+def check_cordon(
+    cluster: Cluster, namespace: str, current_inventory: Inventory, judge: Judge
+) -> None:
     """The check creates a pod that prefers a node, cordons the node, and creates a second such pod,
     which must be scheduled elsewhere. This detects policies that add tolerations, and so send pods
     to nodes that are being drained. It also works on simulated nodes.
     """
-    cordon(cluster, judge, namespace, present)
+    cordon(cluster, judge, namespace, current_inventory)
 
 
 def cordon(cluster: Cluster, judge: Judge, namespace: str, inventory: Inventory) -> None:

@@ -153,9 +153,9 @@ def await_replicas(
     causes=[Cause("requests-lost-with-pod")],
 )
 def check_pod_deletion(
-    cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge
+    cluster: Cluster, current_inventory: Inventory, thresholds: Thresholds, judge: Judge
 ) -> None:
-    remove(cluster, judge, present, demands["delete"])
+    remove(cluster, judge, current_inventory, thresholds["delete"])
 
 
 @check(
@@ -170,9 +170,9 @@ def check_pod_deletion(
     causes=[Cause("requests-lost-with-pod")],
 )
 def check_container_kill(
-    cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge
+    cluster: Cluster, current_inventory: Inventory, thresholds: Thresholds, judge: Judge
 ) -> None:
-    remove(cluster, judge, present, demands["kill"], action="container-kill")
+    remove(cluster, judge, current_inventory, thresholds["kill"], action="container-kill")
 
 
 def remove(
@@ -315,9 +315,9 @@ def report_untouched(
     ],
 )
 def check_unresponsive_pod(
-    cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge
+    cluster: Cluster, current_inventory: Inventory, thresholds: Thresholds, judge: Judge
 ) -> None:
-    unready(cluster, judge, present, demands["unready"])
+    unready(cluster, judge, current_inventory, thresholds["unready"])
 
 
 def unready(

@@ -46,8 +46,8 @@ CHOOSERS = {"AVL-NOD-001": failure_domains.choose, "AVL-ZON-001": failure_domain
 def check_zone_outage(
     cluster: Cluster,
     namespace: str,
-    present: Inventory,
-    demands: Thresholds,
+    current_inventory: Inventory,
+    thresholds: Thresholds,
     judge: Judge,
     power_losses: PowerLosses,
 ) -> None:
@@ -58,7 +58,7 @@ def check_zone_outage(
     - some requests succeed at all times, and the errors stop;
     - each workload with pods in that zone had a ready pod in another zone when the nodes stopped.
     """
-    power_losses.judge_requests(cluster, judge, namespace, present, demands["zone"])
+    power_losses.judge_requests(cluster, judge, namespace, current_inventory, thresholds["zone"])
 
 
 @check(
@@ -73,14 +73,18 @@ def check_zone_outage(
     causes=[Cause("pods-not-replaced")],
 )
 def check_node_rescheduling(
-    cluster: Cluster, namespace: str, present: Inventory, judge: Judge, power_losses: PowerLosses
+    cluster: Cluster,
+    namespace: str,
+    current_inventory: Inventory,
+    judge: Judge,
+    power_losses: PowerLosses,
 ) -> None:
     """The check stops the worker node with the most workloads.
 
     A pod stays on a lost node until its toleration expires, after 300 s by default. A pod whose
     toleration exceeds the goal `replaced` fails immediately.
     """
-    power_losses.judge_replacement("AVL-NOD-001", cluster, judge, namespace, present)
+    power_losses.judge_replacement("AVL-NOD-001", cluster, judge, namespace, current_inventory)
 
 
 @check(
@@ -102,7 +106,11 @@ def check_node_rescheduling(
     ],
 )
 def check_zone_rescheduling(
-    cluster: Cluster, namespace: str, present: Inventory, judge: Judge, power_losses: PowerLosses
+    cluster: Cluster,
+    namespace: str,
+    current_inventory: Inventory,
+    judge: Judge,
+    power_losses: PowerLosses,
 ) -> None:
     """The check stops all nodes of a zone. It also works on simulated nodes.
 
@@ -111,7 +119,7 @@ def check_zone_rescheduling(
 
     The nodes of a zone are evicted one at a time, 10 s apart (`--node-eviction-rate`).
     """
-    power_losses.judge_replacement("AVL-ZON-001", cluster, judge, namespace, present)
+    power_losses.judge_replacement("AVL-ZON-001", cluster, judge, namespace, current_inventory)
 
 
 class PowerLosses:

@@ -50,8 +50,10 @@ to while traffic is running."""
     requires=["nodes:real"],
     causes=[Cause("requests-lost-in-update")],
 )
-def check_rollout(cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge) -> None:
-    update(cluster, judge, present, demands["update"])
+def check_rollout(
+    cluster: Cluster, current_inventory: Inventory, thresholds: Thresholds, judge: Judge
+) -> None:
+    update(cluster, judge, current_inventory, thresholds["update"])
 
 
 def update(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold) -> None:
@@ -92,7 +94,7 @@ def update(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: Tria
     causes=[Cause("requests-lost-in-update")],
 )
 def check_unpullable_image(
-    cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge
+    cluster: Cluster, current_inventory: Inventory, thresholds: Thresholds, judge: Judge
 ) -> None:
     """The check adds an init container, `k8sha-nobody-has-it`, with an image from a nonexistent
     registry (`registry.invalid`) to each Deployment, and then removes it. The Deployment's own
@@ -107,7 +109,7 @@ def check_unpullable_image(
     The time limit of the `image` experiment applies once until the rollout stalls, and once to the
     rollback.
     """
-    roll_out_unpullable_image(cluster, judge, present, demands["image"])
+    roll_out_unpullable_image(cluster, judge, current_inventory, thresholds["image"])
 
 
 def roll_out_unpullable_image(

@@ -129,7 +129,7 @@ def _utilization_ratios(scaler: Object) -> Iterator[float]:
     causes=[Cause("autoscaler-cannot-scale")],
 )
 def check_autoscaling(
-    cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge
+    cluster: Cluster, current_inventory: Inventory, thresholds: Thresholds, judge: Judge
 ) -> None:
     """The check tests each autoscaler that scales on CPU usage. It sends 200 requests a second to the
     workload's Service (or the value of `k8sha.dev/traffic-load`) until more replicas are ready. It
@@ -138,7 +138,7 @@ def check_autoscaling(
     immediately, with the autoscaler's message. If its metrics do not show the load, the result is
     inconclusive.
     """
-    scale(cluster, judge, present, demands["scale"])
+    scale(cluster, judge, current_inventory, thresholds["scale"])
 
 
 def scale(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold) -> None:

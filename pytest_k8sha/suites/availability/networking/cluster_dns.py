@@ -280,13 +280,13 @@ def _client_node(cluster: Cluster, avoid: Collection[str]) -> str:
     requires=["nodes:real"],
     causes=[Cause("dns-not-redundant")],
 )
-def check_pod_loss(cluster: Cluster, demands: Thresholds, judge: Judge) -> None:
+def check_pod_loss(cluster: Cluster, thresholds: Thresholds, judge: Judge) -> None:
     """The check kills one DNS server pod without a grace period, while sending 50 queries a second
     from outside the cluster. The queries go through a temporary node port, which reaches the same
     pods through the same proxy rules. Each query is sent once, whereas the resolver in a pod tries
     twice. If this machine cannot reach the nodes, a temporary pod sends the queries.
     """
-    lose_pod(cluster, judge, demands["names"])
+    lose_pod(cluster, judge, thresholds["names"])
 
 
 def lose_pod(cluster: Cluster, judge: Judge, threshold: TrialThreshold) -> None:
@@ -333,13 +333,13 @@ def lose_pod(cluster: Cluster, judge: Judge, threshold: TrialThreshold) -> None:
     requires=["nodes:real", "nodes>=2", "faults:heartbeat"],
     causes=[Cause("dns-not-redundant")],
 )
-def check_node_loss(cluster: Cluster, demands: Thresholds, judge: Judge) -> None:
+def check_node_loss(cluster: Cluster, thresholds: Thresholds, judge: Judge) -> None:
     """The check powers off the worker node with the most DNS server pods. Until the cluster detects
     this, the lost pod still gets its share of the queries: half, if there are two pods. The other
     queries must keep succeeding, and the finding gives the failure rate. If the pods run only on
     control-plane nodes, which the experiment does not stop, the result is inconclusive.
     """
-    lose_node(cluster, judge, demands["names-node"])
+    lose_node(cluster, judge, thresholds["names-node"])
 
 
 def lose_node(cluster: Cluster, judge: Judge, threshold: TrialThreshold) -> None:

@@ -38,10 +38,10 @@ if TYPE_CHECKING:
 )
 def check_replica_loss(
     cluster: Cluster,
-    present: Inventory,
-    demands: Thresholds,
+    current_inventory: Inventory,
+    thresholds: Thresholds,
     judge: Judge,
-    finders: Sequence[Finder],
+    ingress_finders: Sequence[Finder],
     namespaces: list[str],
 ) -> None:
     """The check sends requests to the first rule of each Ingress while it kills the controller's pods.
@@ -50,4 +50,6 @@ def check_replica_loss(
     says so if there are more. Gateway API routes are listed as skipped.
     """
     ingress_controllers.skip_routes(cluster, judge, namespaces)
-    ingress_controllers.lose_replica(cluster, judge, present, demands["ingress"], finders)
+    ingress_controllers.lose_replica(
+        cluster, judge, current_inventory, thresholds["ingress"], ingress_finders
+    )

@@ -60,7 +60,9 @@ CODES = {
     requires=["any:network_components", "nodes:real"],
     causes=[Cause("network-replica-loss")],
 )
-def check_replica_loss(cluster: Cluster, namespace: str, demands: Thresholds, judge: Judge) -> None:
+def check_replica_loss(
+    cluster: Cluster, namespace: str, thresholds: Thresholds, judge: Judge
+) -> None:
     """The check stops the leader of Cilium's operator, or up to three replicas of Typha one after the
     other. It measures these steps before the fault, as the positive control, and again while the
     replica is stopped:
@@ -74,7 +76,7 @@ def check_replica_loss(cluster: Cluster, namespace: str, demands: Thresholds, ju
     Nothing is stopped unless all replicas are ready. An operator or a Typha with one replica fails
     without a fault.
     """
-    lose_replicas(cluster, judge, namespace, demands["network"].within)
+    lose_replicas(cluster, judge, namespace, thresholds["network"].within)
 
 
 def lose_replicas(cluster: Cluster, judge: Judge, namespace: str, limit: float) -> None:
@@ -282,12 +284,12 @@ def judge_steps(
         )
     ],
 )
-def check_relay_loss(cluster: Cluster, demands: Thresholds, judge: Judge) -> None:
+def check_relay_loss(cluster: Cluster, thresholds: Thresholds, judge: Judge) -> None:
     """The check stops one replica of Hubble Relay. The others must stay connected to every node that
     has a ready agent, and the restarted one must connect to all of them again. The check runs
     `hubble list nodes` in the pod of an agent, so it is inconclusive if the relay serves TLS.
     """
-    lose_relays(cluster, judge, demands["network"].within)
+    lose_relays(cluster, judge, thresholds["network"].within)
 
 
 def lose_relays(cluster: Cluster, judge: Judge, limit: float) -> None:

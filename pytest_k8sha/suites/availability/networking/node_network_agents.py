@@ -266,7 +266,7 @@ def _cross_node_probes(
     ],
 )
 def check_network_agents(
-    cluster: Cluster, namespace: str, demands: Thresholds, judge: Judge
+    cluster: Cluster, namespace: str, thresholds: Thresholds, judge: Judge
 ) -> None:
     """The check kills all network agents on one node at once, if the provider can kill containers. It
     then replaces their pods, as an upgrade does. Agents (CNI, kube-proxy) are recognised by the
@@ -284,7 +284,7 @@ def check_network_agents(
     - If this machine cannot reach the node, as with Docker Desktop, a pod on another node tests the
       policy, and the established connection is inconclusive.
     """
-    check_agent_replacement(cluster, judge, namespace, demands["agents"])
+    check_agent_replacement(cluster, judge, namespace, thresholds["agents"])
 
 
 def check_agent_replacement(

@@ -66,7 +66,7 @@ class ClientSession:
     causes=[Cause("sessions-lost", "maintenance", "{object} did not keep clients on their pods")],
 )
 def check_session_affinity(
-    cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge
+    cluster: Cluster, current_inventory: Inventory, thresholds: Thresholds, judge: Judge
 ) -> None:
     """The check tests Services that have `sessionAffinity: ClientIP`, or that you annotate with
     `k8sha.dev/sticky: "true"` because their clients need affinity. A client must stay on its pod
@@ -78,7 +78,7 @@ def check_session_affinity(
     also pins this machine to one pod. The `delete` and `kill` experiments therefore target that
     pod, and are inconclusive if the responses do not identify it.
     """
-    delete_session_pods(cluster, judge, present, demands["sessions"])
+    delete_session_pods(cluster, judge, current_inventory, thresholds["sessions"])
 
 
 def delete_session_pods(

@@ -162,7 +162,7 @@ def remove_marker(cluster: Cluster, undo_entry: Mapping[str, Any]) -> None:
     ],
 )
 def check_data_persistence(
-    cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge
+    cluster: Cluster, current_inventory: Inventory, thresholds: Thresholds, judge: Judge
 ) -> None:
     """The check writes a small file into a workload's data directory, deletes the pod, and reads the
     file in the new pod. The data directory is the mount path of a claim, or the value of the pod
@@ -172,7 +172,7 @@ def check_data_persistence(
     A node-local volume binds its pod to that node. The check does not test that a claim survives
     the loss of its node.
     """
-    check_data_after_restart(cluster, judge, present, demands["storage"])
+    check_data_after_restart(cluster, judge, current_inventory, thresholds["storage"])
 
 
 def check_data_after_restart(

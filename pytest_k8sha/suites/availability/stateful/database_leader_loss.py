@@ -47,7 +47,7 @@ _FENCING = "Replicate synchronously, or make a primary stop accepting writes bef
 def check_killed_leader(
     cluster: Cluster,
     databases: list[Database],
-    demands: Thresholds,
+    thresholds: Thresholds,
     private_folder: Path,
     judge: Judge,
 ) -> None:
@@ -80,7 +80,7 @@ def check_killed_leader(
     database `postgres`. If their own replica is promoted, the network must let a pod reach itself
     through a Service.
     """
-    lose(cluster, judge, databases, demands["leader"], private_folder, action=faults.KILL)
+    lose(cluster, judge, databases, thresholds["leader"], private_folder, action=faults.KILL)
 
 
 @check(
@@ -100,14 +100,14 @@ def check_killed_leader(
 def check_frozen_leader(
     cluster: Cluster,
     databases: list[Database],
-    demands: Thresholds,
+    thresholds: Thresholds,
     private_folder: Path,
     judge: Judge,
 ) -> None:
     """The check freezes the processes of the primary's container until another member has taken over.
     A liveness probe may restart a frozen primary before it is resumed.
     """
-    lose(cluster, judge, databases, demands["leader"], private_folder, action=faults.FREEZE)
+    lose(cluster, judge, databases, thresholds["leader"], private_folder, action=faults.FREEZE)
 
 
 @check(
@@ -124,11 +124,11 @@ def check_frozen_leader(
 def check_drained_primary(
     cluster: Cluster,
     databases: list[Database],
-    demands: Thresholds,
+    thresholds: Thresholds,
     private_folder: Path,
     judge: Judge,
 ) -> None:
-    lose(cluster, judge, databases, demands["leader"], private_folder, action=faults.DRAIN)
+    lose(cluster, judge, databases, thresholds["leader"], private_folder, action=faults.DRAIN)
 
 
 @check(
@@ -146,7 +146,7 @@ def check_drained_primary(
 def check_partition_from_replicas(
     cluster: Cluster,
     databases: list[Database],
-    demands: Thresholds,
+    thresholds: Thresholds,
     private_folder: Path,
     judge: Judge,
 ) -> None:
@@ -162,7 +162,9 @@ def check_partition_from_replicas(
     - A Galera cluster that has split into equal sides of two or more members fails with missing
       writes, not with two primaries.
     """
-    lose(cluster, judge, databases, demands["leader"], private_folder, action=faults.FROM_REPLICAS)
+    lose(
+        cluster, judge, databases, thresholds["leader"], private_folder, action=faults.FROM_REPLICAS
+    )
 
 
 @check(
@@ -180,11 +182,11 @@ def check_partition_from_replicas(
 def check_partition_from_api(
     cluster: Cluster,
     databases: list[Database],
-    demands: Thresholds,
+    thresholds: Thresholds,
     private_folder: Path,
     judge: Judge,
 ) -> None:
-    lose(cluster, judge, databases, demands["leader"], private_folder, action=faults.FROM_API)
+    lose(cluster, judge, databases, thresholds["leader"], private_folder, action=faults.FROM_API)
 
 
 @check(
@@ -202,7 +204,7 @@ def check_partition_from_api(
 def check_isolated_primary(
     cluster: Cluster,
     databases: list[Database],
-    demands: Thresholds,
+    thresholds: Thresholds,
     private_folder: Path,
     judge: Judge,
 ) -> None:
@@ -210,14 +212,14 @@ def check_isolated_primary(
     from the API server, and the primary cut off from all pods of other nodes, including the
     operator.
     """
-    lose(cluster, judge, databases, demands["leader"], private_folder, action=faults.FROM_BOTH)
+    lose(cluster, judge, databases, thresholds["leader"], private_folder, action=faults.FROM_BOTH)
     # An operator relies on the kubelet's reports, so it may fail over only when the node is partitioned too.
     operated = [
         database
         for database in databases
         if isinstance(database, PodDatabase) and database.has_operator()
     ]
-    lose(cluster, judge, operated, demands["leader"], private_folder, action=faults.WITH_NODE)
+    lose(cluster, judge, operated, thresholds["leader"], private_folder, action=faults.WITH_NODE)
 
 
 def lose(

@@ -104,7 +104,7 @@ def check_volume_node_loss(
     cluster: Cluster,
     namespace: str,
     namespaces: list[str],
-    demands: Thresholds,
+    thresholds: Thresholds,
     private_folder: Path,
     judge: Judge,
 ) -> None:
@@ -118,7 +118,7 @@ def check_volume_node_loss(
         judge,
         namespace,
         classes_in_use(cluster, namespaces),
-        demands["volume"].within,
+        thresholds["volume"].within,
         private_folder,
     )
 

@@ -67,11 +67,11 @@ def defaults(cluster: Cluster) -> list[str]:
         )
     ],
 )
-def check_claims(cluster: Cluster, namespace: str, demands: Thresholds, judge: Judge) -> None:
+def check_claims(cluster: Cluster, namespace: str, thresholds: Thresholds, judge: Judge) -> None:
     """The check claims a volume of each default StorageClass, writes to it, and reads it from a pod
     that prefers another node.
     """
-    judge_classes(cluster, judge, namespace, demands["storage"])
+    judge_classes(cluster, judge, namespace, thresholds["storage"])
 
 
 def judge_classes(

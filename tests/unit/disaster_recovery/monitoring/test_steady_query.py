@@ -17,7 +17,7 @@ from pytest_k8sha.disaster_recovery.failover.http_server import Request, Respons
 from pytest_k8sha.drills import files
 from pytest_k8sha.drills.runner import Runner
 from pytest_k8sha.faults.chaos.experiment import NotRecovered
-from pytest_k8sha.faults.chaos.spec import order
+from pytest_k8sha.faults.chaos.spec import experiment_spec
 from pytest_k8sha.faults.probes.steady_query import SteadyQuery
 from tests.beside import served
 from tests.drill_files import drill_file
@@ -141,7 +141,7 @@ def test_an_experiment_needs_the_query_before_and_after_the_fault(
         "recoverWithin": "300ms",
         "steadyState": [metrics.query()],
     }
-    live.order = order("stop", "stop", **spec)
+    live.order = experiment_spec("stop", "stop", **spec)
     metrics.values = ["0"]
     with pytest.raises(Inconclusive, match="not >= 1"):
         live.run()

@@ -9,7 +9,7 @@ import pytest
 
 from pytest_k8sha.faults.chaos.engine import Plan, Target
 from pytest_k8sha.faults.chaos.engines.control_plane import MembersEngine
-from pytest_k8sha.faults.chaos.spec import order
+from pytest_k8sha.faults.chaos.spec import experiment_spec
 
 
 @pytest.mark.parametrize(
@@ -30,7 +30,7 @@ def test_a_program_without_a_known_address(
     cluster: Any = SimpleNamespace(
         faults=faults, provider=SimpleNamespace(listeners=lambda _: ()), state=None
     )
-    wanted = order("one", action, members={"component": "kube-apiserver"})
+    wanted = experiment_spec("one", action, members={"component": "kube-apiserver"})
     plan = Plan(wanted, (Target("kube-apiserver", "member-0", member=0),))
     assert MembersEngine(cluster).observe(plan).holds is holds
 
@@ -43,7 +43,9 @@ def test_members_that_are_restarted_are_gone_at_the_same_time() -> None:
         kill=lambda _, member: done.append(("kill", member)),
         start=lambda _, member: done.append(("start", member)),
     )
-    wanted = order("two", "restart", members={"component": "etcd", "count": 2}, accept=["quorum"])
+    wanted = experiment_spec(
+        "two", "restart", members={"component": "etcd", "count": 2}, accept=["quorum"]
+    )
     plan = Plan(
         wanted, tuple(Target("etcd", f"member-{number}", member=number) for number in (0, 2))
     )
@@ -58,5 +60,7 @@ def test_a_member_that_is_named_and_does_not_run_is_missed() -> None:
     provider = SimpleNamespace(listeners=lambda _: [SimpleNamespace(member=n) for n in range(3)])
     engine = MembersEngine(SimpleNamespace(faults=faults, provider=provider, state=None))  # type: ignore[arg-type]
     for numbers, expected in (([0, 1], ["member 1 runs no kube-scheduler"]), ([0], []), ([], [])):
-        wanted = order("two", "kill", members={"component": "kube-scheduler", "numbers": numbers})
+        wanted = experiment_spec(
+            "two", "kill", members={"component": "kube-scheduler", "numbers": numbers}
+        )
         assert engine.risks(wanted, engine.resolve(wanted).targets)["empty"] == expected

@@ -11,9 +11,9 @@ from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Target
 from pytest_k8sha.faults.chaos.experiment import Aborted, Experiment
-from pytest_k8sha.faults.chaos.spec import order
+from pytest_k8sha.faults.chaos.spec import experiment_spec
 
-STOP = order("stop", "stop", members={"component": "etcd"})
+STOP = experiment_spec("stop", "stop", members={"component": "etcd"})
 
 
 class Noted:

@@ -13,7 +13,7 @@ from jsonschema import Draft202012Validator
 from pytest_k8sha.cli.schema import of
 from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.faults.chaos import files
-from pytest_k8sha.faults.chaos.spec import ACTIONS, ExperimentSpec, order, text_of
+from pytest_k8sha.faults.chaos.spec import ACTIONS, ExperimentSpec, experiment_spec, text_of
 
 FIXTURES = Path(__file__).resolve().parents[4] / "fixtures" / "experiments"
 
@@ -126,7 +126,7 @@ def test_an_order_survives_its_own_text(
     seconds: float, share: int, seed: int, accept: set[str]
 ) -> None:
     """An order written out and read again is the same order."""
-    made = order(
+    made = experiment_spec(
         "x", "kill", pods={"namespaces": ["a"], "percent": f"{share}%"}, hold=text_of(seconds), seed=seed,
         accept=sorted(accept),
     )  # fmt: skip

@@ -13,7 +13,7 @@ from pytest_k8sha.faults.chaos import files
 from pytest_k8sha.faults.chaos.lint.linter import lint
 from pytest_k8sha.faults.chaos.manifests import spec_from_manifest
 from pytest_k8sha.faults.chaos.namespaces import target_namespaces
-from pytest_k8sha.faults.chaos.spec import ExperimentSpec, order
+from pytest_k8sha.faults.chaos.spec import ExperimentSpec, experiment_spec
 from pytest_k8sha.faults.chaos.variables import filled_texts
 from pytest_k8sha.faults.service_tests.experiment_scope import ExperimentScope
 
@@ -96,8 +96,8 @@ PODS = {"namespaces": ["shop"], "names": ["shop/db-0"]}
         spec_from_manifest(manifest("Workflow", WORKFLOW)),
         spec_from_manifest(manifest("Schedule", {"type": "Workflow", "workflow": WORKFLOW})),
         spec_from_manifest(manifest("Schedule", {"type": "PodChaos", "podChaos": kill()}, "shop")),
-        order("cut", "partition", pods=PODS, **{"from": {"pods": PODS}}),
-        order("hang", "hang", calls={"namespace": "shop", "from": "web", "to": "db"}),
+        experiment_spec("cut", "partition", pods=PODS, **{"from": {"pods": PODS}}),
+        experiment_spec("hang", "hang", calls={"namespace": "shop", "from": "web", "to": "db"}),
     ],
 )
 def test_no_field_keeps_the_namespace_of_the_file(written: ExperimentSpec) -> None:

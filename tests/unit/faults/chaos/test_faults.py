@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.faults.chaos.faults import node_fault, pod_fault
-from pytest_k8sha.faults.chaos.spec import order
+from pytest_k8sha.faults.chaos.spec import experiment_spec
 from pytest_k8sha.suites.availability.stateful.database_leader_loss import Case
 
 UNUSED: Any = None
@@ -18,7 +18,7 @@ def test_a_pod_fault_targets_all_named_pods() -> None:
         UNUSED, "lost", "kill", ["b", "a", "b"], ["y", "x"], hold=10, recover_within=0.5
     )
     pods, accept = {"namespaces": ["a", "b"], "names": ["x", "y"]}, ["outage", "budget", "foreign"]
-    expected = order(
+    expected = experiment_spec(
         "lost",
         "kill",
         pods=pods,
@@ -35,7 +35,7 @@ def test_a_node_fault_accepts_only_the_given_risks() -> None:
         UNUSED, "cordon", "cordon", ["n"], recover_within=60.0, accept=["foreign"]
     )
     nodes = {"names": ["n"]}
-    expected = order(
+    expected = experiment_spec(
         "cordon", "cordon", nodes=nodes, blastRadius="100%", accept=["foreign"], recoverWithin="60s"
     )
     assert experiment.order.model_dump() == expected.model_dump()

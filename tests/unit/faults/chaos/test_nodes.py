@@ -10,7 +10,7 @@ import pytest
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.faults.chaos.engine import Plan, Target
 from pytest_k8sha.faults.chaos.engines.nodes import NodesEngine
-from pytest_k8sha.faults.chaos.spec import order
+from pytest_k8sha.faults.chaos.spec import experiment_spec
 
 
 def test_a_node_that_is_dedicated_for_good_can_be_taken() -> None:
@@ -28,7 +28,7 @@ def test_a_node_that_is_dedicated_for_good_can_be_taken() -> None:
     def tainted(*keys: str) -> None:
         node["spec"]["taints"] = [{"key": key, "effect": "NoSchedule"} for key in keys]
 
-    engine, wanted = NodesEngine(cluster), order("lost", "stop", nodes={"names": ["gpu"]})
+    engine, wanted = NodesEngine(cluster), experiment_spec("lost", "stop", nodes={"names": ["gpu"]})
     tainted("dedicated", "node.kubernetes.io/unreachable")
     assert [target.name for target in engine.resolve(wanted).targets] == ["gpu"]
     assert engine.steady(wanted).seen == "node gpu: taints node.kubernetes.io/unreachable"
@@ -54,7 +54,7 @@ def test_every_node_is_given_back_though_one_fails(action: str) -> None:
         name="east", faults=SimpleNamespace(**{**others, faults[action]: give_back})
     )
     plan = Plan(
-        order("lost", action, nodes={"names": ["a", "b"]}),
+        experiment_spec("lost", action, nodes={"names": ["a", "b"]}),
         (Target("Node", "a"), Target("Node", "b")),
     )
     with pytest.raises(EnvironmentFailure, match=r"^Node a: its container is gone$"):

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from pytest_k8sha.faults.chaos import preflight
 from pytest_k8sha.faults.chaos.engine import Candidates, Target
 from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
-from pytest_k8sha.faults.chaos.spec import Choice, ExperimentSpec, Pods, order
+from pytest_k8sha.faults.chaos.spec import Choice, ExperimentSpec, Pods, experiment_spec
 
 
 def pod(
@@ -40,7 +40,7 @@ def budget(least: int | str, *, app: str = "web", expected: int = 3) -> dict[str
 
 
 def an_order(**spec: Any) -> ExperimentSpec:
-    return order("one", "delete", **{"pods": {"namespaces": ["shop"]}, **spec})
+    return experiment_spec("one", "delete", **{"pods": {"namespaces": ["shop"]}, **spec})
 
 
 THREE = [pod("a"), pod("b"), pod("c")]

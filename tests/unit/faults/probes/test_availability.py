@@ -12,14 +12,14 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.chaos.abort import Abort
 from pytest_k8sha.faults.chaos.experiment import Aborted
 from pytest_k8sha.faults.chaos.runner import Trial
-from pytest_k8sha.faults.chaos.spec import order
+from pytest_k8sha.faults.chaos.spec import experiment_spec
 from pytest_k8sha.faults.probes.availability import Probe, availability
 from pytest_k8sha.faults.probes.outage import Fault
 from pytest_k8sha.faults.probes.sample import Outcome, Sample, SampleFile
 from pytest_k8sha.plugin.fixture_support.chaos_fixture import Chaos, Wanted
 from pytest_k8sha.rules.judge import Judge
 
-STOP = order("stop", "stop", members={"component": "etcd"})
+STOP = experiment_spec("stop", "stop", members={"component": "etcd"})
 
 
 def chaos(objective: str | None = None, abort: str | None = None) -> Chaos:

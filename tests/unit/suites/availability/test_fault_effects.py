@@ -16,7 +16,7 @@ from pytest_k8sha.faults.chaos import faults
 from pytest_k8sha.faults.chaos.engine import Plan
 from pytest_k8sha.faults.chaos.engine import Target as Hit
 from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
-from pytest_k8sha.faults.chaos.spec import order
+from pytest_k8sha.faults.chaos.spec import experiment_spec
 from pytest_k8sha.faults.probes import traffic_thresholds
 from pytest_k8sha.faults.probes.cluster_health.state_recorder import (
     ClusterState,
@@ -497,6 +497,6 @@ def test_containers_are_lost_at_the_same_time() -> None:
     status = {"containerStatuses": [{"name": "web", "containerID": "containerd://1"}]}
     spec = {"nodeName": "node-1", "containers": [{"name": "web"}]}
     engine._pods = {one.uid: {"spec": spec, "status": status} for one in hit}
-    wanted = order("kill", "container-kill", pods={"namespaces": ["shop"]})
+    wanted = experiment_spec("kill", "container-kill", pods={"namespaces": ["shop"]})
     engine.inject(Plan(wanted, tuple(hit)))
     assert not both.broken

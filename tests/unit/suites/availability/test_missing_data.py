@@ -11,7 +11,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Target
 from pytest_k8sha.faults.chaos.experiment import Experiment
-from pytest_k8sha.faults.chaos.spec import order
+from pytest_k8sha.faults.chaos.spec import experiment_spec
 from pytest_k8sha.faults.probes.cluster_health import state_recorder
 from pytest_k8sha.faults.probes.cluster_health.state_recorder import ClusterState, PodState
 from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
@@ -96,7 +96,7 @@ def test_a_pod_that_stays_away_has_failed(
         state=SimpleNamespace(made=True),
         client=SimpleNamespace(discovery=discovery),
     )
-    wanted = order(
+    wanted = experiment_spec(
         "delete",
         "delete",
         pods={"namespaces": ["shop"]},
