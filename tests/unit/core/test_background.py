@@ -32,3 +32,15 @@ def test_cancel_ends_a_wait_and_returns_after_the_cleanup():
 
     assert cleaned.is_set()
     assert not deadline.passed
+
+
+@pytest.mark.parametrize(("error", "warnings"), [(Inconclusive("no copy"), 0), (KeyError(), 1)])
+def test_only_an_unexpected_error_is_logged_and_only_once(error, warnings, caplog):
+    def fail():
+        raise error
+
+    task = BackgroundTask(fail, "failing")
+    task.join()
+    task.cancel()
+
+    assert len(caplog.records) == warnings
