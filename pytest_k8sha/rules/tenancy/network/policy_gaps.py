@@ -17,6 +17,7 @@ from pytest_k8sha.rules.tenancy.network.evaluate import Evaluator
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.admin import AdminPolicy, AdminRule
+    from pytest_k8sha.rules.tenancy.network.label_values import LabelValues
     from pytest_k8sha.rules.tenancy.network.policy import Direction, Policy, Rule, Selector
 
 USUAL = (TCP, 8080)
@@ -99,7 +100,10 @@ def _in_namespace(policy: Policy, endpoint: Place) -> bool:
 
 
 def rule_requirements(
-    policies: Sequence[Policy], endpoint: Place, direction: Direction
+    policies: Sequence[Policy],
+    endpoint: Place,
+    direction: Direction,
+    label_values: LabelValues | None = None,
 ) -> list[RuleRequirement]:
     """Returns the labels and ports that the rules in the endpoint's namespace require. The first entry requires no
     labels, because the endpoint may not be selected by any policy."""
@@ -108,11 +112,12 @@ def rule_requirements(
         if not _in_namespace(policy, endpoint) or direction not in policy.directions:
             continue
 
-        for labels in matching_labels(policy.spec.pod_selector):
+        for labels in matching_labels(policy.spec.pod_selector, label_values):
             requirements.append((labels, {}, (USUAL,)))
             for rule in policy.rules(direction):
                 ports = _ports_of(rule)
-                requirements += [(labels, peer, ports) for peer in _remote_peer_labels(rule)]
+                peers = _remote_peer_labels(rule, label_values)
+                requirements += [(labels, peer, ports) for peer in peers]
     return _unique(requirements)
 
 
@@ -122,14 +127,14 @@ def _ports_of(rule: Rule) -> RulePorts:
     return tuple((entry.protocol, entry.port or USUAL[1]) for entry in rule.ports)
 
 
-def _remote_peer_labels(rule: Rule) -> Iterator[LabelSet]:
+def _remote_peer_labels(rule: Rule, label_values: LabelValues | None) -> Iterator[LabelSet]:
     """Yields the labels with which a peer outside the policy's namespace can match a rule."""
     if not rule.peers:
         yield {}
     for peer in rule.peers:
         # A podSelector alone matches only the policy's namespace, which has no pods of other tenants.
         if peer.namespace_selector is not None or peer.ip_block is not None:
-            yield from matching_labels(peer.pod_selector)
+            yield from matching_labels(peer.pod_selector, label_values)
 
 
 def with_admin_rules(
@@ -138,11 +143,12 @@ def with_admin_rules(
     endpoint: Place,
     other: Place,
     direction: Direction,
+    label_values: LabelValues | None = None,
 ) -> list[RuleRequirement]:
     """Adds the pod labels and ports that admin policies ask for to ``doors``, the result of `rule_requirements`."""
     allowing = list(doors)
     passing_or_denying = []
-    for rule, requirement in _admin_requirements(admin, endpoint, other, direction):
+    for rule, requirement in _admin_requirements(admin, endpoint, other, direction, label_values):
         labels, peer_labels, _ = requirement
         if rule.action == "Allow":
             allowing.append(requirement)
@@ -156,7 +162,11 @@ def with_admin_rules(
 
 
 def _admin_requirements(
-    admin: Sequence[AdminPolicy], endpoint: Place, other: Place, direction: Direction
+    admin: Sequence[AdminPolicy],
+    endpoint: Place,
+    other: Place,
+    direction: Direction,
+    label_values: LabelValues | None,
 ) -> Iterator[tuple[AdminRule, RuleRequirement]]:
     """Yields what each rule requires, of the admin policies that select the endpoint's namespace."""
     if not isinstance(endpoint, Pod):
@@ -169,11 +179,14 @@ def _admin_requirements(
 
         for rule in policy.spec.rules(direction):
             ports = _admin_ports(rule)
-            for labels, peer in product(matching_labels(subject), _admin_peer_labels(rule, other)):
+            peers = _admin_peer_labels(rule, other, label_values)
+            for labels, peer in product(matching_labels(subject, label_values), peers):
                 yield rule, (labels, peer, ports)
 
 
-def _admin_peer_labels(rule: AdminRule, other: Place) -> Iterator[LabelSet]:
+def _admin_peer_labels(
+    rule: AdminRule, other: Place, label_values: LabelValues | None
+) -> Iterator[LabelSet]:
     yield {}
     if not isinstance(other, Pod):
         return
@@ -181,7 +194,7 @@ def _admin_peer_labels(rule: AdminRule, other: Place) -> Iterator[LabelSet]:
     for peer in rule.peers:
         selector = peer.pod_selector_in(other.namespace)
         if selector:
-            yield from matching_labels(selector)
+            yield from matching_labels(selector, label_values)
 
 
 def _admin_ports(rule: AdminRule) -> RulePorts:
@@ -217,8 +230,13 @@ def _unique(
     return list(unique.values())
 
 
-def matching_labels(selector: Selector | None) -> Iterator[LabelSet]:
-    """Yields labels that the selector matches, then variants for the values of its expressions, matching or not."""
+def matching_labels(
+    selector: Selector | None, label_values: LabelValues | None = None
+) -> Iterator[LabelSet]:
+    """Yields labels that the selector matches, then variants for the values of its expressions, matching or not.
+
+    The combinations of values grow exponentially with the keys. ``label_values`` omits those that are equivalent.
+    """
     if selector is None:
         yield {}
         return
@@ -241,6 +259,8 @@ def matching_labels(selector: Selector | None) -> Iterator[LabelSet]:
         if each.operator == "In" and each.values and each.values[1:]
     }
     if len(choices) > 1:
+        if label_values:
+            choices = {key: label_values.distinct(key, listed) for key, listed in choices.items()}
         for values in product(*choices.values()):
             yield labels | dict(zip(choices, values, strict=True))
 

@@ -26,6 +26,7 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Labels, Namespace, Pod
 from pytest_k8sha.rules.tenancy.network.evaluate import Decision, Evaluator, selects
 from pytest_k8sha.rules.tenancy.network.kubernetes_steps import not_isolated, ports_match
+from pytest_k8sha.rules.tenancy.network.label_values import LabelValues
 from pytest_k8sha.rules.tenancy.network.namespace_labels import is_protected
 from pytest_k8sha.rules.tenancy.network.policy_gaps import (
     matching_labels,
@@ -290,7 +291,7 @@ class Reachability:
         found: dict[Reason, AllowedPorts] = defaultdict(AllowedPorts)
         reached: set[PortRange] = set()
         reached_by_ip_block: set[PortRange] = set()
-        for name, pod in self._sources(source, server):
+        for name, pod in self._sources(source, server, target.visitors):
             # Every running pod is reported, but a new pod only where it reaches more than the pods before it.
             is_new = pod.name == ""
             if is_new and reached.issuperset(segments):
@@ -318,7 +319,9 @@ class Reachability:
                 found[Reason(decision.why, admission, declared, ip_block)].add((name,), port, rules)
         return found
 
-    def _sources(self, source: TenantPods, target: Pod) -> Iterator[tuple[str, Pod]]:
+    def _sources(
+        self, source: TenantPods, target: Pod, visitors: Sequence[Visitor]
+    ) -> Iterator[tuple[str, Pod]]:
         """Yields the tenant's running pods, then unnamed pods that it could create, each with a description."""
         for workload in source.workloads:
             if workload.count:
@@ -326,28 +329,34 @@ class Reachability:
 
         for namespace in source.namespaces:
             pod = Pod("", namespace, self.address, source.labels)
-            for labels in self._labels_to_try(pod, target):
+            for labels in self._labels_to_try(pod, target, visitors):
                 description = _describe_new_pod(namespace, labels)
                 yield description, replace(pod, labels={**labels, **source.labels})
 
-    def _labels_to_try(self, pod: Pod, target: Pod) -> Iterator[Labels]:
+    def _labels_to_try(
+        self, pod: Pod, target: Pod, visitors: Sequence[Visitor] = ()
+    ) -> Iterator[Labels]:
         """Yields the labels to add to a new pod: first none, then those that the rules of either end match."""
         in_namespace = self.policies_of(target.namespace.name)
         admitting = [policy for policy in in_namespace if selects(policy, target)]
-        egress = rule_requirements(self.policies_of(pod.namespace.name), pod, "Egress")
-        ingress = rule_requirements(admitting, target, "Ingress")
-        if self.admin:
-            egress = with_admin_rules(egress, self.admin, pod, target, "Egress")
-            ingress = with_admin_rules(ingress, self.admin, target, pod, "Ingress")
+        of_source = self.policies_of(pod.namespace.name)
+        values = LabelValues([*of_source, *admitting], self.admin, visitors)
 
-        tried: list[Labels] = []
+        egress = rule_requirements(of_source, pod, "Egress", values)
+        ingress = rule_requirements(admitting, target, "Ingress", values)
+        if self.admin:
+            egress = with_admin_rules(egress, self.admin, pod, target, "Egress", values)
+            ingress = with_admin_rules(ingress, self.admin, target, pod, "Ingress", values)
+
+        tried: set[frozenset[tuple[str, str]]] = set()
         for to_leave, _, _ in egress:
             for _, to_enter, _ in ingress:
                 wanted = {**to_leave, **to_enter}
                 # The labels that the pod has are required, so the tenant cannot change them.
                 labels = {key: value for key, value in wanted.items() if key not in pod.labels}
-                if labels not in tried:
-                    tried.append(labels)
+                pairs = frozenset(labels.items())
+                if pairs not in tried:
+                    tried.add(pairs)
                     yield labels
 
     def _segments(self, source: TenantPods, target: TenantPods, server: Pod) -> list[PortRange]:

@@ -356,3 +356,60 @@ def test_a_new_pod_may_need_a_later_value_of_several_labels() -> None:
     )
 
     assert len(failures(found)) == 1
+
+
+def each_in(keys, values):
+    """A selector that requires one of the values for each key."""
+    return {"matchExpressions": [{"key": key, "operator": "In", "values": values} for key in keys]}
+
+
+def one_port_between(leaving, entering):
+    """Policies that let the pods of one selector leave the shop, and those of another enter the bank."""
+    peer = {"namespaceSelector": {}, "podSelector": entering}
+    return [
+        policy("shop", "deny", podSelector={}, policyTypes=["Ingress", "Egress"]),
+        policy("shop", "out", podSelector=leaving, policyTypes=["Egress"], egress=[{}]),
+        policy("bank", "in", **ISOLATED, ingress=[{"from": [peer], "ports": [{"port": 8080}]}]),
+    ]
+
+
+def test_equivalent_label_values_are_not_tried_in_every_combination(monkeypatch) -> None:
+    values = ["1", "2", "3", "4"]
+    sources = set()
+    original = Reachability.evaluate
+
+    def record(self, source, target, port):
+        sources.add(frozenset(source.labels.items()))
+        return original(self, source, target, port)
+
+    monkeypatch.setattr(Reachability, "evaluate", record)
+    found = connections(*one_port_between(each_in("abc", values), each_in("xyz", values)))
+
+    assert len(failures(found)) == 1
+    assert len(sources) < 200  # of 4,096 combinations
+
+
+def test_a_declared_visitor_does_not_stand_for_other_label_values() -> None:
+    """The policies treat the values "declared" and "other" alike."""
+    visitor = Visitor(name="shop", namespace={"team": "shop"}, labels={"a": "declared"}, port=8080)
+    bank = tenant("bank", "ledger", visitors=(visitor,))
+    leaving = each_in("ab", ["shop", "declared", "other"])
+    entering = each_in("ab", ["bank", "declared", "other"])
+
+    found = connections(*one_port_between(leaving, entering), tenants=(SHOP, bank))
+
+    assert len(failures(found)) == 1
+
+
+@given(st.lists(st.lists(st.sampled_from("1234"), min_size=1, unique=True), min_size=4, max_size=4))
+def test_a_new_pod_connects_if_the_selectors_share_a_value_of_each_label(value_lists) -> None:
+    leaving_a, leaving_b, entering_a, entering_b = value_lists
+    leaving = each_in("a", leaving_a)
+    leaving["matchExpressions"] += each_in("b", leaving_b)["matchExpressions"]
+    entering = each_in("a", entering_a)
+    entering["matchExpressions"] += each_in("b", entering_b)["matchExpressions"]
+    share_values = set(leaving_a) & set(entering_a) and set(leaving_b) & set(entering_b)
+
+    found = connections(*one_port_between(leaving, entering))
+
+    assert bool(failures(found)) == bool(share_values)
