@@ -22,11 +22,10 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-import yaml
-
 from benchmarks import first_test, large_cluster, random_cluster
 from benchmarks.lint import kube_score_findings
 from benchmarks.meter import ROOT, Cost, Release, environment, measure
+from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.runtime import processes
@@ -236,7 +235,7 @@ class Benchmark:
         for option, value in (("base", cpu), ("change", doubled)):
             requests["cpu"] = value
             path = self.folder / f"{option}.yaml"
-            path.write_text(yaml.safe_dump(deployment))
+            path.write_text(yaml_io.dump(deployment))
             options += [f"--{option}", path]
         return options
 
@@ -283,8 +282,8 @@ class Benchmark:
 
     def lint(self) -> None:
         """Each workload is the bundled good Deployment with its Service and budget; a namespace has 100."""
-        good = list(yaml.safe_load_all((ROOT / "fixtures/workloads/good.yaml").read_text()))[1:4]
-        text = yaml.safe_dump_all(good, explicit_start=True)
+        good = yaml_io.load_all((ROOT / "fixtures/workloads/good.yaml").read_text())[1:4]
+        text = yaml_io.dump_all(good, sort_keys=True, explicit_start=True)
         path = self.folder / "workloads.yaml"
         with path.open("w") as file:
             for n in range(5000):

@@ -9,6 +9,7 @@ from pkgutil import resolve_name
 from typing import Any
 
 from pytest_k8sha.cli import catalog
+from pytest_k8sha.core.tables import markdown_table
 from pytest_k8sha.rules import check_index, mutants
 from pytest_k8sha.rules.catalogue import Catalogue
 
@@ -78,10 +79,12 @@ def matrix_page() -> str:
         "",
         "The mutant `handbook` is a tenant that is set up as in typical introductory guides, with their usual gaps.",
         "",
-        "| check | rule | must fail on |",
-        "|---|---|---|",
     ]
+
+    rows = []
     for check, spec in sorted(Catalogue.of([ROOT / "suites"]).checks.items()):
         names = sorted(mutant.name for mutant in known if check in mutant.checks)
-        lines.append(f"| {check} | {spec.title} | {', '.join(names)} |")
+        rows.append([check, spec.title, ", ".join(names)])
+
+    lines += markdown_table(["check", "rule", "must fail on"], rows)
     return "\n".join(lines) + "\n"

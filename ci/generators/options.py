@@ -10,13 +10,14 @@ from pytest_k8sha.cli.app import COMMANDS, GROUPS, app
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.spec import ClusterOrder, TenantOrder
 from pytest_k8sha.core.settings import ENVIRONMENT
+from pytest_k8sha.core.tables import markdown_table
 from pytest_k8sha.plugin.options import add_options
 from pytest_k8sha.rules.tenancy.models.registry import Models
 
 
 def page() -> str:
     """Returns the text of the page."""
-    environment = [f"| `{name}` | {text} |" for name, text in ENVIRONMENT.items()]
+    environment = [[f"`{name}`", text] for name, text in ENVIRONMENT.items()]
     lines = [
         "# Options and commands",
         "",
@@ -44,9 +45,7 @@ def page() -> str:
         *tenant_keys(),
         "## Environment variables",
         "",
-        "| variable | meaning |",
-        "|---|---|",
-        *environment,
+        *markdown_table(["variable", "meaning"], environment),
         "",
         "## The command `k8sha`",
         "",
@@ -60,8 +59,8 @@ def pytest_options() -> list[str]:
 
     class Parser:
         def __init__(self) -> None:
-            self.rows: list[str] = []
-            self.settings: list[str] = []
+            self.rows: list[list[str]] = []
+            self.settings: list[list[str]] = []
 
         def getgroup(self, *_: Any, **__: Any) -> Parser:
             return self
@@ -72,35 +71,32 @@ def pytest_options() -> list[str]:
             # The site shows the backslash of an escaped bar between backticks.
             shown = f"<code>{usage.replace('|', '&#124;')}</code>" if "|" in usage else f"`{usage}`"
             description = given["help"].replace("%%", "%")  # escaped for argparse
-            self.rows.append(f"| {shown} | {description} |")
+            self.rows.append([shown, description])
 
         def addini(self, name: str, text: str, **given: Any) -> None:
             default = f" (default: `{given['default']}`)" if given.get("default") else ""
-            self.settings.append(f"| `{name}` | {text}{default} |")
+            self.settings.append([f"`{name}`", text + default])
 
     parser = Parser()
     add_options(parser)  # type: ignore[arg-type]
-    head = ["| option | meaning |", "|---|---|"]
     return [
-        *head,
-        *parser.rows,
+        *markdown_table(["option", "meaning"], parser.rows),
         "",
         "In `pytest.ini` or `pyproject.toml`:",
         "",
-        "| setting | meaning |",
-        "|---|---|",
-        *parser.settings,
+        *markdown_table(["setting", "meaning"], parser.settings),
     ]
 
 
 def command_options() -> list[str]:
     """The command's own help, one section a subcommand."""
-    lines = ["| purpose | command | what it does |", "|---|---|---|"]
+    overview = []
     for heading, rows in GROUPS.items():
         for index, name in enumerate(", ".join(rows).split(", ")):
-            lines.append(
-                f"| {'' if index else heading} | [`{name}`](#k8sha-{name}) | {COMMANDS[name][1]} |"
-            )
+            purpose = "" if index else heading
+            overview.append([purpose, f"[`{name}`](#k8sha-{name})", COMMANDS[name][1]])
+
+    lines = markdown_table(["purpose", "command", "what it does"], overview)
     lines.append("")
 
     def section(command: click.Command, path: str, parent: click.Context | None) -> None:
@@ -148,10 +144,11 @@ def keys(models: list[tuple[str, Any]]) -> list[str]:
     """A table of the fields of each pydantic model."""
     lines: list[str] = []
     for title, model in models:
-        lines += [f"### {title}", "", "| key | default | meaning |", "|---|---|---|"]
+        rows = []
         for name, field in model.model_fields.items():
             default = "" if field.is_required() else field.get_default(call_default_factory=True)
             shown = "" if default is None or default == [] else f"`{default}`"
-            lines.append(f"| `{name}` | {shown} | {field.description or ''} |")
-        lines.append("")
+            rows.append([f"`{name}`", shown, field.description or ""])
+
+        lines += [f"### {title}", "", *markdown_table(["key", "default", "meaning"], rows), ""]
     return lines

@@ -5,8 +5,10 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Literal
 
-import yaml
 from pydantic import BaseModel, ConfigDict, Field
+
+from pytest_k8sha.core import yaml_io
+from pytest_k8sha.core.tables import markdown_table
 
 FOLDER = Path(__file__).resolve().parents[2] / "pytest_k8sha" / "systems"
 
@@ -94,9 +96,8 @@ class System(BaseModel):
 
 def load(name: str) -> System:
     """One system by the name of its folder."""
-    return System.model_validate(
-        yaml.safe_load((FOLDER / name.replace("-", "_") / "assumptions.yaml").read_text())
-    )
+    path = FOLDER / name.replace("-", "_") / "assumptions.yaml"
+    return System.model_validate(yaml_io.load(path.read_text(), scalars="k8sha"))
 
 
 def every() -> dict[str, System]:
@@ -108,30 +109,27 @@ def every() -> dict[str, System]:
 def page() -> str:
     """docs/systems.md."""
     systems = sorted(every().values(), key=lambda system: system.system.lower())
-    lines = [HEAD, "| system | levels | ran | supported | what is read |", "|---|---|---|---|---|"]
-    for s in systems:
-        cells = (
-            f"[{s.system}](#{_anchor(s.system)})",
-            ", ".join(s.levels),
-            s.ran,
-            s.supported,
-            s.read,
-        )
-        lines.append(f"| {' | '.join(cells)} |")
+    overview = []
+    for system in systems:
+        link = f"[{system.system}](#{_anchor(system.system)})"
+        overview.append([link, ", ".join(system.levels), system.ran, system.supported, system.read])
+
+    header = ["system", "levels", "ran", "supported", "what is read"]
+    lines = [HEAD, *markdown_table(header, overview)]
     for system in systems:
         page_name = system.page.removesuffix(".md").replace("-", " ")
         lines += ["", f"## {system.system}", f"What is judged: [{page_name}]({system.page}).", ""]
-        lines += ["| assumed | meaning | source |", "|---|---|---|"]
-        lines += [_row(system, assumption) for assumption in system.assumed.values()]
+        rows = [_row(system, assumption) for assumption in system.assumed.values()]
+        lines += markdown_table(["assumed", "meaning", "source"], rows)
         lines += ["", "Not judged, and limits of the tests:", ""]
         lines += [f"- {text}" for text in system.not_judged]
     return "\n".join(lines) + "\n"
 
 
-def _row(system: System, assumption: Assumption) -> str:
+def _row(system: System, assumption: Assumption) -> list[str]:
     values = ", ".join(f"`{value}`" for value in assumption.values)
     since = f" (since {assumption.since})" if assumption.since else ""
-    return f"| {values} | {assumption.says}{since} | {_link(system, assumption)} |"
+    return [values, assumption.says + since, _link(system, assumption)]
 
 
 def _link(system: System, assumption: Assumption) -> str:

@@ -8,6 +8,7 @@ from pathlib import Path
 from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
+from pytest_k8sha.core.tables import markdown_table
 from pytest_k8sha.faults.probes.traffic_thresholds import DEFAULTS
 from pytest_k8sha.rules import mutants, permissions
 from pytest_k8sha.rules.catalogue import Catalogue
@@ -67,8 +68,7 @@ def with_goals(pages: dict[Path, str]) -> None:
 
 def with_table(pages: dict[Path, str], name: str, header: list[str], rows: list[list[str]]) -> None:
     """Updates the table after the marker of ``name``."""
-    head, *body = (f"| {' | '.join(cells)} |\n" for cells in [header, *rows])
-    table = "".join([head, "|---" * len(header), "|\n", *body])
+    table = "\n".join(markdown_table(header, rows)) + "\n"
     replace(pages, f'<!-- ci/docs generates the table "{name}". -->\n', r"(\|.*\n)+", table)
 
 

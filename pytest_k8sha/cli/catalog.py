@@ -11,6 +11,7 @@ import click
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.core.registry import has_third_party_systems, systems
 from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.tables import markdown_table
 from pytest_k8sha.rules import index_freshness
 from pytest_k8sha.rules.catalogue import Catalogue
 from pytest_k8sha.rules.check_index import bundled_checks
@@ -116,6 +117,5 @@ def _markdown(rows: list[dict[str, Any]]) -> str:
         text = ", ".join(value) if isinstance(value, list) else str(value)
         return text.replace("|", "\\|")
 
-    lines = ["| " + " | ".join(COLUMNS) + " |", "|" + "---|" * len(COLUMNS)]
-    lines += ["| " + " | ".join(cell(row[column]) for column in COLUMNS) + " |" for row in rows]
-    return "\n".join(lines)
+    cells = [[cell(row[column]) for column in COLUMNS] for row in rows]
+    return "\n".join(markdown_table(COLUMNS, cells))

@@ -269,3 +269,8 @@ def skipped_subjects(findings: Sequence[Finding]) -> str:
     if remaining:
         parts.append(f"{remaining} more for other reasons")
     return "; ".join(parts)
+
+
+def add_table_rows(judge: Judge, name: str, rows: Sequence[Mapping[str, Any]]) -> None:
+    """Like `Judge.table`, but keeps the rows that the table has already."""
+    judge.table(name, [*judge.tables.get(name, []), *rows])

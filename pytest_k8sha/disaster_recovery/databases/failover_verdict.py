@@ -14,7 +14,7 @@ from pytest_k8sha.disaster_recovery.databases.services import SERVICE_TIMEOUT, a
 from pytest_k8sha.faults.chaos.experiment import Blocked
 from pytest_k8sha.faults.probes import thresholds
 from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.rules.judge import Judge, about
+from pytest_k8sha.rules.judge import Judge, about, add_table_rows
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.databases.failover_trial import Case
@@ -49,7 +49,7 @@ def judge_case(judge: Judge, case: Case, threshold: TrialThreshold) -> None:
         f"{case.replication.mode} ({case.replication.setting})" if case.replication else UNKNOWN
     )
     _judge_services(judge, case)
-    judge.table(TABLE, [*judge.tables.get(TABLE, []), row])
+    add_table_rows(judge, TABLE, [row])
 
 
 def _subject(case: Case) -> str:

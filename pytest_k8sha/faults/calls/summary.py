@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.dependencies.edges import BLOCKING_LABEL
+from pytest_k8sha.core.tables import aligned_table
 from pytest_k8sha.faults.calls.operation_plan import call_numbers
 from pytest_k8sha.faults.calls.operations import operation_of, short_name
 from pytest_k8sha.faults.calls.problems import REMEDIES, Problem
@@ -179,9 +180,9 @@ def _aligned(table: list[dict[str, str]]) -> list[str]:
     if not table:
         return []
 
-    cells = [list(table[0])] + [list(row.values()) for row in table]
-    widths = [max(map(len, column)) for column in zip(*cells, strict=True)]
-    return ["  ".join(map(str.ljust, row, widths)).rstrip() for row in cells]
+    header = list(table[0])
+    cells = [list(row.values()) for row in table]
+    return aligned_table([header, *cells])
 
 
 def untried(findings: Findings) -> dict[str, list[str]]:

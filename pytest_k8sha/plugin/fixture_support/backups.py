@@ -13,6 +13,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.assertions import blocks
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, UsageError
 from pytest_k8sha.plugin.item_state import judge_of
+from pytest_k8sha.rules.judge import add_table_rows
 
 if TYPE_CHECKING:
     import pytest
@@ -199,4 +200,4 @@ class ClusterBackups:
         self.backups.item().add_report_section("call", "k8sha restore", line)
 
     def _add_row(self, table: str, row: dict[str, Any]) -> None:
-        judge_of(self.backups.item()).tables.setdefault(table, []).append(row)
+        add_table_rows(judge_of(self.backups.item()), table, [row])

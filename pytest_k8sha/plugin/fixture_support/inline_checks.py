@@ -28,7 +28,7 @@ from pytest_k8sha.plugin.fixture_support.fixture_helpers import fresh_namespace
 from pytest_k8sha.plugin.item_state import Needs, judge_of
 from pytest_k8sha.plugin.output.failure_text import compose
 from pytest_k8sha.rules.catalogue import SUITES, CheckSpec, spec_of
-from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.judge import Judge, add_table_rows
 from pytest_k8sha.rules.system_checks import INDEX_FILE, built_in_nodes, third_party_checks
 from pytest_k8sha.suites.twin.allowed_checks import REHEARSALS
 
@@ -204,7 +204,7 @@ def _copy_measurements(spec: CheckSpec, judge: Judge, test_judge: Judge) -> None
             test_judge.measures.append(replace(measure, name=f"{spec.id} {measure.name}"))
 
     for name, rows in judge.tables.items():
-        test_judge.table(name, [*test_judge.tables.get(name, []), *rows])
+        add_table_rows(test_judge, name, rows)
 
 
 def _result(

@@ -112,7 +112,7 @@ def _record_tables(case: Case, findings: Findings) -> None:
     }
     for name, rows in tables.items():
         if rows:
-            case.judge.tables[name] = list(rows)
+            case.judge.table(name, rows)
 
 
 def _record_problems(case: Case, problems: Sequence[Problem], application: Application) -> None:

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.tables import aligned_table
 from pytest_k8sha.core.text import one_line, printable
 from pytest_k8sha.reports.dependencies.text import POSSIBLE
 from pytest_k8sha.reports.labels import listed, plural
@@ -168,11 +169,8 @@ def _table(heat_map: HeatMap) -> list[str]:
         texts = [f"{cell.state.symbol} {cell.replicas}" for cell in cells]
         columns.append(_heading(column) + texts)
 
-    padded = []
-    for texts in columns:
-        width = max(map(len, texts))
-        padded.append([text.ljust(width) for text in texts])
-    return [printable("  ".join(row).rstrip()) for row in zip(*padded, strict=True)]
+    rows = list(zip(*columns, strict=True))
+    return [printable(line) for line in aligned_table(rows)]
 
 
 def _heading(column: Column) -> list[str]:

@@ -60,7 +60,7 @@ def _config_map(config_map: Object, scope: Scope) -> Iterator[Finding]:
         location = FieldPath(config_map, ("data", key))
         has_settings = True
         for error in errors:
-            if not error.fatal:
+            if not error.fatal and not error.invalid_value:
                 # That line is counted within the text, not within the file.
                 message = re.sub(r" \(first on line \d+\)", "", error.message)
                 yield TWICE.failed("duplicate-key", location.at_line(error.line - 1), message)

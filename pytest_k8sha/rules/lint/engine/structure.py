@@ -9,7 +9,7 @@ from difflib import get_close_matches
 from functools import lru_cache
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes import quantity
+from pytest_k8sha.core.kubernetes import quantity, yaml_scalars
 from pytest_k8sha.core.safety.free_text import SENSITIVE, redact_text
 from pytest_k8sha.core.safety.redact import MASK
 from pytest_k8sha.rules.lint.engine.finding import Edit, Report, Rule
@@ -265,7 +265,7 @@ def _check_text(report: Report, node: Node, value: str, shape: Shape) -> None:
             report.add(TYPE, node, "expected a base64 string, got another string")
     elif shape.allowed and value not in shape.allowed:
         matches = [a for a in shape.allowed if a.lower() == value.lower()]
-        edits = replaced(node, matches[0]) if len(matches) == 1 else ()
+        edits = replaced(node, _as_yaml_string(matches[0])) if len(matches) == 1 else ()
         near = nearest(value, shape.allowed)
         hint = f"; did you mean {near!r}?" if near else ""
         report.add(
@@ -276,6 +276,11 @@ def _check_text(report: Report, node: Node, value: str, shape: Shape) -> None:
         )
     elif shape.pattern and not re.search(shape.pattern, value):
         report.add(PATTERN, node, f"{shown(node)!r} does not match {shape.pattern}")
+
+
+def _as_yaml_string(word: str) -> str:
+    """Quotes a word such as ``Off``, which kubectl would read as false."""
+    return f'"{word}"' if yaml_scalars.needs_quotes(word) else word
 
 
 def _check_range(report: Report, node: Node, shape: Shape) -> None:

@@ -1,0 +1,24 @@
+"""Lays out tables as aligned text and as Markdown.
+
+For a table that wraps to the width of a terminal, see `pytest_k8sha.reports.screen.table`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+
+def aligned_table(rows: Sequence[Sequence[str]]) -> list[str]:
+    """Returns a line for each row. Each column is as wide as its longest cell, and two spaces separate the columns."""
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    return ["  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
+
+
+def markdown_table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> list[str]:
+    """Returns the lines of a table. The cells are Markdown already, so the caller escapes any ``|`` in them."""
+    separator = "|" + "---|" * len(header)
+    return [_markdown_row(header), separator, *map(_markdown_row, rows)]
+
+
+def _markdown_row(cells: Sequence[str]) -> str:
+    return f"| {' | '.join(cells)} |"
