@@ -11,7 +11,7 @@ import os
 import sys
 import zlib
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from functools import cache
 from pathlib import Path
 
@@ -49,16 +49,31 @@ def _problem_with(index: Path) -> str:
 
     stamp = index.parent / "__pycache__" / f"{index.stem}.stamp"
     fingerprint = _fingerprint()
-    with suppress(OSError):
-        if stamp.read_text() == fingerprint:
+    if _has_text(stamp, fingerprint):
+        return ""
+
+    from filelock import FileLock  # most commands never get here
+
+    # Of several workers, one runs the generator, and the others then find its stamp.
+    with ExitStack() as stack:
+        with suppress(OSError):  # without the lock, the work is only repeated
+            stamp.parent.mkdir(exist_ok=True)
+            stack.enter_context(FileLock(stamp.with_suffix(".lock"), timeout=_TIMEOUT))
+        if _has_text(stamp, fingerprint):
             return ""
 
-    problem = _compare_with_generator(index)
-    if not problem:
-        with suppress(OSError):
-            stamp.parent.mkdir(exist_ok=True)
-            stamp.write_text(fingerprint)
-    return problem
+        problem = _compare_with_generator(index)
+        if not problem:
+            with suppress(OSError):
+                stamp.write_text(fingerprint)
+        return problem
+
+
+def _has_text(path: Path, text: str) -> bool:
+    try:
+        return path.read_text() == text
+    except OSError:
+        return False
 
 
 def _compare_with_generator(index: Path) -> str:

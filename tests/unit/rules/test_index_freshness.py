@@ -3,6 +3,7 @@
 import os
 import shutil
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -64,6 +65,13 @@ def test_another_declaration_is_refused_until_the_index_has_it(checkout, source)
     (checkout / "pytest_k8sha/check.py").write_text("SEVERITY = 'high'")
     (checkout / "pytest_k8sha/check_index.json").write_text("high")
     run_command(checkout)
+
+
+def test_parallel_workers_run_the_generator_once(checkout):
+    with ThreadPoolExecutor(3) as workers:
+        runs = list(workers.map(run_command, [checkout] * 3))
+
+    assert runs == [1, 1, 1]
 
 
 def test_an_installed_package_verifies_nothing(checkout):
