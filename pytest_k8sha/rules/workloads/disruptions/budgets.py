@@ -10,13 +10,12 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.finding import Finding, ref_of
 from pytest_k8sha.core.kubernetes.objects import Object, name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
-from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.quantity import scaled
 from pytest_k8sha.core.kubernetes.selectors import text
-from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import operators, remedies, unmanaged_pods
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
+from pytest_k8sha.rules.workloads.disruptions import budget_sync
 from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import (
     bound,
     bound_field,
@@ -227,13 +226,6 @@ def satisfiable(inventory: Inventory) -> Iterator[Finding]:
         yield of_daemon_set or _judge_budget(inventory, budget, owners, job)
 
 
-def _needs_scale(budget: Object) -> bool:
-    """Whether the disruption controller must ask the owners of the pods for their number of replicas."""
-    spec = budget.get("spec") or {}
-    is_percentage = isinstance(spec.get("minAvailable"), str)
-    return is_percentage or spec.get("maxUnavailable") is not None
-
-
 def _judge_daemon_set(
     inventory: Inventory, budget: Object, owners: list[ObjectRef]
 ) -> Finding | None:
@@ -245,7 +237,7 @@ def _judge_daemon_set(
         return None
 
     others = inventory.selected_by(budget) or owners
-    if not _needs_scale(budget):
+    if not budget_sync.needs_scale(budget):
         reason = f"a drain does not evict the pods of {daemon_set}"
         return None if others else Finding.not_applicable(budget, reason)
 
@@ -276,14 +268,14 @@ def _judge_budget(
     CronJob whose pods it will select."""
     workloads = inventory.selected_by(budget)
     if not workloads and not owners:
-        job = _selected_job(inventory, budget, running=True)
+        job = budget_sync.selected_job(inventory, budget, running=True)
         if job and not value_at(budget, "status.disruptionsAllowed"):
             reason = f"it allows no eviction now, so a drain may wait until Job {job} ends"
             return Finding.inconclusive(budget, reason)
         return Finding.skipped(budget, "it matches the pods of no workload (see AVL-SEL-001)")
 
-    reason = _sync_failure(inventory, budget, workloads)
-    if not reason and later_job and _needs_scale(budget):
+    reason = budget_sync.sync_failure(inventory, budget, workloads)
+    if not reason and later_job and budget_sync.needs_scale(budget):
         reason = f"whenever {later_job} runs, it also selects the pods of a Job, which has no scale subresource"
     if reason:
         return _report_sync_failure(budget, workloads or owners, reason)
@@ -418,45 +410,6 @@ def _judge_counts(
         code="blocks-eviction" if allowed < 1 else "protects-no-pod",
         symptom_of="single-replica" if lacks_replica else "",
     )
-
-
-def _selected_job(inventory: Inventory, budget: Object, *, running: bool = False) -> str:
-    """Returns the name of a Job whose pods the budget selects; empty if there is none."""
-    namespace = budget["metadata"].get("namespace", "")
-    for pod in inventory.indexes.pod_labels(namespace).select(value_at(budget, "spec.selector")):
-        if running and is_terminated(pod):
-            continue
-
-        owner = owner_of(pod)
-        if owner.get("kind") == "Job":
-            return str(owner["name"])
-    return ""
-
-
-def _sync_failure(inventory: Inventory, budget: Object, workloads: list[Workload]) -> str:
-    """Returns why the disruption controller cannot count the pods of a budget; empty if it can."""
-    # This fails whenever the Job has a pod, so it is reported whatever the status says now.
-    if workloads and _needs_scale(budget):
-        job = _selected_job(inventory, budget)
-        if job:
-            return f"it also selects the pods of Job {job}, which has no scale subresource"
-
-    message = _sync_message(budget)
-    if not message:
-        return ""
-
-    # Built-in workloads can be counted, so any other error about them is transient.
-    are_built_in = workloads and all(workload.builtin for workload in workloads)
-    if are_built_in and "scale subresource" not in message:
-        return ""
-    return redact_text(message)
-
-
-def _sync_message(budget: Object) -> str:
-    for condition in (budget.get("status") or {}).get("conditions") or []:
-        if condition.get("reason") == "SyncFailed":
-            return str(condition.get("message", ""))
-    return ""
 
 
 def _report_sync_failure(
