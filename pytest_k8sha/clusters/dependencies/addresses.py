@@ -109,8 +109,8 @@ class Address(NamedTuple):
     """Whether it is surely meant as a host. Otherwise it counts only with a port of the Service that it names."""
     may_be_outside: bool
     must_resolve: bool = False
-    """Whether the program is told to call it, and it cannot be part of a credential. It may then be named if it does
-    not resolve."""
+    """Whether the program is configured to call it, and it cannot be part of a credential. It may then be named if it
+    does not resolve."""
 
 
 def addresses(text: str, key: str = "") -> Iterator[Address]:

@@ -5,7 +5,7 @@ groups: [externaldns.k8s.io]
 page: network-infrastructure.md
 read: the flags of its Deployment, DNSEndpoints, and its annotations on Services, Ingresses and their KubeFed overrides
 levels: [manifests, state]
-ran: v0.22.0, with a simulated Route 53
+ran: a modified build of v0.22.0, with a simulated Route 53
 assumed:
   prefix:
     is: external-dns.kubernetes.io/
