@@ -49,3 +49,17 @@ def listed(items: Any, limit: int) -> str:
     from pytest_k8sha.core import text
 
     return text.listed(items, limit)
+
+
+def unavailable(workload: Any, replicas: int) -> int:
+    """How many of ``replicas`` pods an update stops before a new one is ready."""
+    from pytest_k8sha.core.kubernetes.rollouts import max_unavailable
+
+    return max_unavailable(workload.kind, workload.spec, replicas)
+
+
+def is_recreated(workload: Any) -> bool:
+    """Whether the workload has the Recreate strategy."""
+    from pytest_k8sha.core.kubernetes.rollouts import uses_recreate
+
+    return uses_recreate(workload.spec)

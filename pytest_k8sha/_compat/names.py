@@ -148,6 +148,7 @@ NAMES = {
     "cli.project.repository": {"Manifest": "core.kubernetes.objects:Object"},
     "clusters.capabilities": {"PATIENCE": "RETRY_TIMEOUT"},
     "clusters.verbs.port_forward": {"PATIENCE": "CONNECT_TIMEOUT"},
+    "clusters.verbs.conditions": {"is_outdated": "core.kubernetes.conditions:is_outdated"},
     "clusters.verbs.pods": {
         "condition": "core.kubernetes.conditions:condition",
         "is_ready": "core.kubernetes.pod_status:is_serving",
@@ -1062,6 +1063,7 @@ NAMES = {
     "whatif.change.effects": {
         name: f"_compat.results:{name}" for name in ("Effect", "skipped", "unknown")
     },
+    "whatif.change.settling": {"is_manual": "core.kubernetes.rollouts:is_manual"},
     "whatif.outcomes": {"Effect": "WorkloadEffect", "Outcome": "ScenarioOutcome"},
     "whatif.scenarios": {
         "UNIFORM_POOL_LABELS": "rules.workloads.node_pools.generations:UNIFORM_POOL_LABELS"
@@ -1122,6 +1124,10 @@ NAMES = {
         name: f"_compat.check_tables:{name}" for name in ("AVAILABILITY", "SUITES", "TENANCY")
     },
     "rules.permissions": {"READS": "_compat.check_tables:READS"},
+    "rules.workloads.fixes.rollouts": {
+        "is_recreated": "_compat.functions:is_recreated",
+        "unavailable": "_compat.functions:unavailable",
+    },
     "rules.workloads.model": {
         "RuleResult": "_compat.results:RuleResult",
         "Seen": "_compat.results:RuleResult",

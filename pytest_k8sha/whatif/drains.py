@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.finding import Subject
-from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.conditions import condition, is_observed
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.model import nonce
@@ -215,13 +215,12 @@ class Drain:
 
         def is_current(obj: Object) -> bool:
             status = obj.get("status") or {}
-            observed = status.get("observedGeneration", 0) >= obj["metadata"].get("generation", 0)
             counted = status.get("currentHealthy") == healthy and not status.get("disruptedPods")
             # The error that came from the source is redacted, so a different one is from the copy's controller.
             error = _sync_error(obj)
             if error:
                 return error != _sync_error(budget)
-            return bool(observed and counted)
+            return is_observed(obj) and counted
 
         return eventually(
             read,

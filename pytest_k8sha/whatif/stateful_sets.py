@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.rollouts import is_below_partition
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -29,9 +30,7 @@ def next_pod(source: Source, replica: Replica) -> Object:
     pod = replica.pod
     revision = labels_of(pod).get("controller-revision-hash")
     is_current = value_at(owner, "status.updateRevision") in {None, revision}
-    # A pod with an ordinal below the partition is created again from the old revision.
-    partition = value_at(owner, "spec.updateStrategy.rollingUpdate.partition") or 0
-    if is_current or _ordinal(replica) < partition:
+    if is_current or is_below_partition(owner, _ordinal(replica)):
         return pod
 
     spec = {**pod["spec"], **replica.template}

@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.verbs import custom_readiness, jsonpath, partial_objects
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
+from pytest_k8sha.core.kubernetes import rollouts
+from pytest_k8sha.core.kubernetes.conditions import condition, is_outdated, is_ready
 from pytest_k8sha.core.kubernetes.objects import group_of
 
 if TYPE_CHECKING:
@@ -185,15 +186,6 @@ def _conditional(name: str, status: str) -> Goal:
     return Goal(f"has {name}={status}", judge, starting=not fails, ready=ready)
 
 
-def is_outdated(obj: Object, current: Any = None) -> bool:
-    """Whether the object's controller has not yet observed its latest generation."""
-    observed = (current or {}).get("observedGeneration") or (obj.get("status") or {}).get(
-        "observedGeneration"
-    )
-    # Argo Rollouts writes the number as a string, and its older releases wrote a hash.
-    return str(observed).isdecimal() and int(str(observed)) < obj["metadata"].get("generation", 0)
-
-
 def _field(path: str, expected: str | None) -> Goal:
     """Returns the goal that a JSONPath has the ``expected`` value, or with None any that is not
     empty.
@@ -237,36 +229,19 @@ def readiness(obj: Object) -> Judgement:
     if is_outdated(obj):
         return False, "its controller has not seen the change yet"
 
-    expected = spec["replicas"] if isinstance(spec.get("replicas"), int) else 1
     group = group_of(obj)
-    is_observed = "observedGeneration" in status
-    available = status.get("availableReplicas") or 0
     # Custom resources reuse these names. Only those with a pod template also keep the status fields.
     has_standard_status = (
         group in {"", "apps", "batch", "apiextensions.k8s.io"} or "template" in spec
     )
     kind = obj["kind"] if has_standard_status else ""
     match kind:
-        case "Deployment":
-            updated = status.get("updatedReplicas") or 0
-            total = status.get("replicas") or 0
-            state = (
-                f"{updated} of {expected} replicas updated, {available} available, {total} in all"
-            )
-            return is_observed and updated == available == total == expected, state
-        case "StatefulSet":
-            return _stateful_set(spec, status, expected)
+        case "Deployment" | "StatefulSet" | "DaemonSet":
+            return rollouts.is_complete(obj), _rollout_state(obj)
         case "ReplicaSet" | "ReplicationController":
-            return (
-                is_observed and available == expected,
-                f"{available} of {expected} replicas available",
-            )
-        case "DaemonSet":
-            desired = status.get("desiredNumberScheduled") or 0
-            updated = status.get("updatedNumberScheduled") or 0
-            available = status.get("numberAvailable") or 0
-            state = f"{available} of {desired} nodes have it, {updated} updated"
-            return is_observed and updated == available == desired, state
+            replicas = rollouts.replica_counts(obj)
+            state = f"{replicas.available} of {replicas.desired} replicas available"
+            return "observedGeneration" in status and replicas.available == replicas.desired, state
         case "Pod":
             phase = status.get("phase", "unknown")
             return phase == "Succeeded" or is_ready(obj), f"its phase is {phase}"
@@ -303,21 +278,19 @@ def readiness(obj: Object) -> Judgement:
     )
 
 
-def _stateful_set(spec: Object, status: Object, expected: int) -> Judgement:
-    ready = status.get("readyReplicas") or 0
-    updated = status.get("updatedReplicas") or 0
-    strategy = spec.get("updateStrategy") or {}
-    partition = (strategy.get("rollingUpdate") or {}).get("partition") or 0
-    # Its currentRevision is not advanced by older controllers.
-    on_delete = strategy.get("type") == "OnDelete"
-    if partition or on_delete:
-        complete = updated >= expected - partition
-    else:
-        complete = status.get("currentRevision") == status.get("updateRevision")
+def _rollout_state(workload: Object) -> str:
+    """Describes how far the rollout of a Deployment, StatefulSet or DaemonSet is."""
+    desired, total, updated, ready, available = rollouts.replica_counts(workload)
+    if workload["kind"] == "Deployment":
+        return f"{updated} of {desired} replicas updated, {available} available, {total} in all"
+    if workload["kind"] == "DaemonSet":
+        return f"{available} of {desired} nodes have it, {updated} updated"
 
-    state = f"{ready} of {expected} replicas ready"
-    if not complete:
-        state += ", the update is not complete"
-        state += ": OnDelete updates a pod only when it is deleted" if on_delete else ""
+    state = f"{ready} of {desired} replicas ready"
+    if rollouts.is_updated(workload):
+        return state
 
-    return "observedGeneration" in status and ready == expected and complete, state
+    state += ", the update is not complete"
+    if rollouts.is_on_delete(workload):
+        state += ": OnDelete updates a pod only when it is deleted"
+    return state

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.add_ons import ReadinessRule
+from pytest_k8sha.core.kubernetes.conditions import is_condition_outdated
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
@@ -41,11 +42,10 @@ def _route(route: Object) -> tuple[bool, str]:
     """A route is ready when each of its parents has accepted its current generation and resolved its references."""
     parents = (route.get("status") or {}).get("parents") or []
     expected = max(1, len((route.get("spec") or {}).get("parentRefs") or []))
-    generation = route["metadata"].get("generation", 0)
     accepted = 0
     for parent in parents:
         for condition in parent.get("conditions") or []:
-            if condition.get("observedGeneration", generation) < generation:
+            if is_condition_outdated(route, condition):
                 continue
             if condition["type"] in {"Accepted", "ResolvedRefs"} and condition["status"] != "True":
                 state = f"{condition['type']}={condition['status']} {condition.get('reason', '')}"

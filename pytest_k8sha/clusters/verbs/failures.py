@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.kubernetes.conditions import condition
 from pytest_k8sha.core.kubernetes.objects import annotations_of, is_being_deleted
 from pytest_k8sha.core.kubernetes.pod_status import container_statuses, is_serving, is_terminated
-from pytest_k8sha.core.kubernetes.quantity import scaled
+from pytest_k8sha.core.kubernetes.rollouts import max_unavailable, replica_counts, uses_recreate
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 
 if TYPE_CHECKING:
@@ -313,8 +313,9 @@ def _frees_quota(owner: Object) -> bool:
     if annotations_of(owner).get("deployment.kubernetes.io/revision", "1") == "1":
         return False
     spec = owner.get("spec") or {}
-    unavailable = ((spec.get("strategy") or {}).get("rollingUpdate") or {}).get("maxUnavailable")
-    return scaled(unavailable, int(spec.get("replicas", 1)), up=False) > 0
+    if uses_recreate(spec):  # the old pods were gone before the first new one was refused
+        return False
+    return max_unavailable("Deployment", spec, replica_counts(owner).desired) > 0
 
 
 def of_creation(

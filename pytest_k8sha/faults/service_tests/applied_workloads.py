@@ -12,6 +12,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError, WaitFailed, WaitTimeout
 from pytest_k8sha.core.kubernetes.conditions import condition
 from pytest_k8sha.core.kubernetes.objects import group_of, value_at
+from pytest_k8sha.core.kubernetes.rollouts import is_on_delete, is_settled
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -51,8 +52,8 @@ def _has_started(obj: Object | None) -> tuple[bool, str]:
         return True, ""
 
     ready, state = conditions.readiness(obj)
-    if obj["kind"] == "StatefulSet" and value_at(obj, "spec.updateStrategy.type") == "OnDelete":
-        ready = (value_at(obj, "status.readyReplicas") or 0) == obj["spec"]["replicas"]
+    if obj["kind"] in {"StatefulSet", "DaemonSet"} and is_on_delete(obj):
+        ready = is_settled(obj)
     return ready, state
 
 

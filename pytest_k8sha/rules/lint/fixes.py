@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.quantity import scaled
+from pytest_k8sha.core.kubernetes.rollouts import max_unavailable
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.rules.lint import rules
 from pytest_k8sha.rules.lint.engine import source, text_edits
@@ -115,13 +116,11 @@ class Fixer:
 
         obstacles = [*_min_domains(workload), *self._volumes(workload)]
         if manifest.kind == "Deployment":
-            strategy = workload.spec.get("strategy") or {}
             replicas = self._applied.inventory.wanted(workload)
-            rolling = strategy.get("rollingUpdate") or {}
-            unavailable = scaled(rolling.get("maxUnavailable", "25%"), replicas, up=False)
-            if strategy.get("type") == "Recreate" or unavailable >= replicas:
+            unavailable = max_unavailable("Deployment", workload.spec, replicas)
+            if unavailable >= replicas:
                 obstacles.append("an update stops all replicas")
-            elif not unavailable and scaled(rolling.get("maxSurge", "25%"), replicas, up=True):
+            elif not unavailable:
                 obstacles += _exclusive_placement(workload)
                 if workload.namespace in self._with_quota:
                     obstacles.append("the ResourceQuota may have no room for a surge pod")

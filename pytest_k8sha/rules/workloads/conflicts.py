@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.rollouts import replica_counts
 from pytest_k8sha.core.kubernetes.selectors import text
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import custom_kinds, remedies
@@ -192,7 +193,7 @@ def paused_rollouts(inventory: Inventory) -> Iterator[Finding]:
 
 
 def _judge_pause(deployment: Workload) -> Finding:
-    updated = int((deployment.obj.get("status") or {}).get("updatedReplicas") or 0)
+    updated = replica_counts(deployment.obj).updated
     progress = f"{updated} of {deployment.replicas} replicas"
     is_paused = bool(deployment.spec.get("paused"))
     if is_paused:

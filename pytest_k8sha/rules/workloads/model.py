@@ -14,6 +14,7 @@ from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.objects import Object, labels_of, value_at
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
+from pytest_k8sha.core.kubernetes.rollouts import uses_recreate
 from pytest_k8sha.rules.workloads.indexes import Contents, Indexes
 from pytest_k8sha.rules.workloads.objects import age, budget_selects, newest, subject
 from pytest_k8sha.rules.workloads.results import require
@@ -166,7 +167,7 @@ class Inventory(Contents):
     def must_run_alone(self, workload: Workload) -> bool:
         """Whether the workload is configured as a singleton worker: it has one replica, uses the Recreate strategy, and
         receives no requests that could fail during an update."""
-        recreated = value_at(workload.spec, "strategy.type") == "Recreate"
+        recreated = uses_recreate(workload.spec)
         if not recreated or self.wanted(workload) != 1:
             return False
         return not self.gets_requests(workload) or bool(singletons.exemption(workload.pod))

@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes import selectors
-from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.conditions import is_observed, is_ready
+from pytest_k8sha.core.kubernetes.rollouts import replica_counts
 from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import selected_replicas
 from pytest_k8sha.rules.workloads.model import Inventory, Workload, age
@@ -86,11 +87,9 @@ def _read_again(client: Client, obj: Object) -> Object | None:
 
 
 def _ready_replicas(obj: Object) -> int:
-    status = obj.get("status") or {}
-    # The status describes an earlier spec until the controller has seen this generation.
-    if status.get("observedGeneration", 0) < obj["metadata"].get("generation", 0):
+    if not is_observed(obj):
         return 0
-    return int(status.get("readyReplicas", 0))
+    return replica_counts(obj).ready
 
 
 def _has_healthy_pods(inventory: Inventory, budget: Object, status: Object) -> bool:

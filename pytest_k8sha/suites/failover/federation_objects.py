@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cache
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.conditions import condition, is_condition_outdated
 from pytest_k8sha.core.kubernetes.objects import group_of, is_being_deleted
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.lint.containers.pods import Scope
@@ -93,6 +93,5 @@ def unmet(obj: Object, *types: str, remedy: str = "") -> Iterator[Problem]:
             message = f"{name} is {state.get('status')}" + (f" ({reason[:300]})" if reason else "")
             yield Problem(message, f"condition:{name}", remedy=remedy)
             return
-        # The field is optional: a condition without it is taken to be current.
-        if 0 < state.get("observedGeneration", 0) < obj["metadata"].get("generation", 0):
+        if is_condition_outdated(obj, state):
             raise NoStatus(f"the condition {name} describes an earlier generation of the object")

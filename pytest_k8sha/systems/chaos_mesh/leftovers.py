@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.conditions import is_observed
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.wait import await_no_problem, wait_at_most
@@ -175,9 +176,7 @@ class MeshLeftovers:
 
         status = item.get("status") or {}
         failed = str(status.get("failedMessage") or "")
-        observed = int(status.get("observedGeneration") or 0)
-        generation = int(item["metadata"].get("generation") or 0)
-        if observed < generation:
+        if not is_observed(item):
             return "it has not reconciled the object yet"
 
         return "" if "hostNetwork" in failed else failed

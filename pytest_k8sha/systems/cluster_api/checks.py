@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.conditions import is_outdated
 from pytest_k8sha.extension import Cause, Inconclusive, check, condition, value_at
 from pytest_k8sha.rules.lint.for_systems.guest_rules import FRAGILE, UNUSABLE, at, judge_objects
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
@@ -62,9 +63,9 @@ def _observed(obj: Object, _: Scope) -> list[Finding]:
 
     It must be the last rule of a kind, so that it hides no mistake.
     """
-    observed = value_at(obj, "status.observedGeneration")
-    generation = obj["metadata"].get("generation", 0)
-    if observed is not None and observed < generation:
+    if is_outdated(obj):
+        observed = obj["status"]["observedGeneration"]
+        generation = obj["metadata"]["generation"]
         raise Inconclusive(f"its controller has reconciled generation {observed} of {generation}")
     return []
 

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.conditions import is_condition_outdated
 from pytest_k8sha.extension import Finding, Inconclusive, redact_text
 from pytest_k8sha.rules.workloads.model import subject
 from pytest_k8sha.systems.gateway_api.objects import (
@@ -364,7 +365,6 @@ def _check_conditions(
 ) -> Iterator[Finding]:
     """The conditions that report a problem. ``part`` is the parent or listener that ``status`` is about."""
     findings = _Findings(obj)
-    generation = obj["metadata"].get("generation", 0)
     for condition in mappings(status, "conditions"):
         name = condition["type"]
         reason = condition.get("reason", "")
@@ -376,7 +376,7 @@ def _check_conditions(
             f"condition {name} is {condition['status']}{where} ({reason}): "
             f"{redact_text(condition.get('message', ''))}"
         )
-        if reason == "Pending" or 0 < condition.get("observedGeneration", 0) < generation:
+        if reason == "Pending" or is_condition_outdated(obj, condition):
             yield findings.unknown(
                 f"{observation}; the controller has not processed the current spec yet"
             )

@@ -26,6 +26,7 @@ from pytest_k8sha.clusters.providers.local.nodes import accepts_pods
 from pytest_k8sha.clusters.providers.local.progress import ProgressReporter
 from pytest_k8sha.core import clock, files, wait
 from pytest_k8sha.core.errors import ProgramFailed, StartFailed
+from pytest_k8sha.core.kubernetes.conditions import is_observed
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.extension import (
     EnvironmentFailure,
@@ -464,7 +465,7 @@ def _unready(client: Client) -> list[str]:
 
     def lacks_ready_pods(workload: dict[str, Any]) -> bool:
         status = workload.get("status") or {}
-        if status.get("observedGeneration", 0) < workload["metadata"].get("generation", 0):
+        if not is_observed(workload):
             # A new DaemonSet reports 0 desired pods until its controller has observed it.
             return True
         # In each pair, the first field is a DaemonSet's and the second a Deployment's.

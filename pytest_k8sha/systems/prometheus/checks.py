@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from functools import cache
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.conditions import is_condition_outdated
 from pytest_k8sha.extension import Cause, Problem, Scope, check, condition, resource_check
 from pytest_k8sha.rules.lint.engine.finding import severity_of
 from pytest_k8sha.rules.workloads.results import require
@@ -234,7 +235,6 @@ def status_problems(server: Object) -> Iterator[Problem]:
     """Yields what the conditions of a Prometheus or a ThanosRuler report as wrong, or that they are missing."""
     for name in ("Available", "Reconciled"):
         state = condition(server, name)
-        generation = server["metadata"].get("generation", 0)
         if not state:
             message = f"it has no condition {name}"
             yield Problem(
@@ -245,7 +245,7 @@ def status_problems(server: Object) -> Iterator[Problem]:
         if state.get("status") != "True":
             reason = f" ({state['reason']})" if state.get("reason") else ""
             yield Problem(f"{name} is {state.get('status')}{reason}", f"not-{name.lower()}")
-        elif name == "Reconciled" and state.get("observedGeneration", generation) < generation:
+        elif name == "Reconciled" and is_condition_outdated(server, state):
             yield Problem("the operator has not applied its current spec", "not-reconciled")
 
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding, Subject
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.rollouts import is_manual
 from pytest_k8sha.rules.workloads.cluster_nodes.new_nodes import NewNodes
 from pytest_k8sha.rules.workloads.pod_specs.pod_references import (
     CLUSTER_SCOPED,
@@ -165,7 +166,7 @@ def _judge_template(key: Key, before: State, after: State) -> Iterator[Finding]:
     if value_at(obj, "spec.template") == value_at(before.objects[key], "spec.template"):
         return
 
-    if settling.is_manual(obj):
+    if is_manual(obj):
         reason = (
             "its new template was not tried, because it is paused or uses the OnDelete strategy"
         )

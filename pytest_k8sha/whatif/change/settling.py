@@ -8,10 +8,11 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
+from pytest_k8sha.core.kubernetes.conditions import condition, is_observed, is_ready
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
+from pytest_k8sha.core.kubernetes.rollouts import is_settled, replica_counts
 from pytest_k8sha.core.wait import report_wait
 from pytest_k8sha.rules.workloads.workload import KINDS
 from pytest_k8sha.whatif.change import binding
@@ -55,12 +56,12 @@ class Progress:
         """Returns the workloads that the change left incomplete, each with what blocks it; empty if nothing does."""
         unfinished = {}
         for key, obj in self.objects.items():
-            if key.kind not in KINDS or _is_complete(obj):
+            if key.kind not in KINDS or _has_finished(obj):
                 continue
 
             # One that was incomplete before, and is unchanged, is not the change's doing.
             old = before.get(key)
-            if old is None or _is_complete(old) or old["spec"] != obj["spec"]:
+            if old is None or _has_finished(old) or old["spec"] != obj["spec"]:
                 unfinished[key] = self._obstacle(obj, before)
         return unfinished
 
@@ -88,7 +89,7 @@ class Progress:
                 # The claim of an ephemeral volume waits for the garbage collector once its pod is gone.
                 is_busy = pod is not None and pod not in self.objects and not is_being_deleted(obj)
             else:
-                is_busy = not _is_observed(obj) and (not old or old["spec"] != obj["spec"])
+                is_busy = not is_observed(obj) and (not old or old["spec"] != obj["spec"])
 
             if is_busy:
                 yield key
@@ -164,40 +165,12 @@ def _uid(obj: Object) -> str:
     return str(obj["metadata"]["uid"])
 
 
-def _is_observed(obj: Object) -> bool:
-    """Whether the controller of an object has seen its current spec."""
-    return bool(
-        (value_at(obj, "status.observedGeneration") or 0) >= obj["metadata"].get("generation", 0)
-    )
-
-
-def _is_complete(workload: Object) -> bool:
-    """Whether the rollout of a workload has finished, or is paused."""
-    spec = workload["spec"]
-    status = defaultdict(int, workload.get("status") or {})
-    if workload["kind"] == "DaemonSet":
-        desired = status["desiredNumberScheduled"]
-        ready = status["numberReady"]
-        updated = status["updatedNumberScheduled"]
-    else:
-        desired = spec["replicas"]
-        ready = status["readyReplicas"]
-        updated = status["updatedReplicas"]
-
-    # A StatefulSet does not update the pods with an ordinal below its partition.
-    partition = value_at(spec, "updateStrategy.rollingUpdate.partition") or 0
-    is_updated = is_manual(workload) or updated >= desired - partition
-    return bool(
-        (ready == desired and is_updated and status["replicas"] <= desired) or spec.get("paused")
-    )
-
-
-def is_manual(workload: Object) -> bool:
-    """Whether a new template does not replace the pods."""
-    return (
-        bool(value_at(workload, "spec.paused"))
-        or value_at(workload, "spec.updateStrategy.type") == "OnDelete"
-    )
+def _has_finished(workload: Object) -> bool:
+    """Whether a workload is paused, or its rollout has settled and its surplus pods have freed their resources."""
+    surplus = (value_at(workload, "status.replicas") or 0) - replica_counts(workload).desired
+    if surplus > 0 and not value_at(workload, "spec.paused"):
+        return False
+    return is_settled(workload)
 
 
 def waits_for_add_on(pod: Object) -> bool:

@@ -7,7 +7,7 @@ from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.kubernetes.objects import value_at
-from pytest_k8sha.core.kubernetes.quantity import scaled
+from pytest_k8sha.core.kubernetes.rollouts import update_limits
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.lint.containers.pods import PROBES, Container, Pod, Scope
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule, Severity, severity_of
@@ -227,11 +227,10 @@ def _tolerates_not_ready(pod: Pod) -> bool:
 def _update_needs_spare_node(pod: Pod) -> bool:
     """Whether a rolling update of pods on the host network must start a new pod before it stops an old one."""
     strategy = value_at(pod.owner, "spec.strategy") or {}
-    unavailable = (strategy.get("rollingUpdate") or {}).get("maxUnavailable", "25%")
     is_rolling = strategy.get("type", "RollingUpdate") == "RollingUpdate"
     if not is_rolling or not pod.spec.get("hostNetwork") or not pod.replicas:
         return False
-    return not scaled(unavailable, pod.replicas, up=False)
+    return not update_limits(strategy.get("rollingUpdate"), pod.replicas).unavailable
 
 
 def unknown_fields(

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.rollouts import uses_recreate
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 
@@ -94,7 +95,7 @@ def _selected_labels(workload: Object) -> Iterator[tuple[str, str, FieldPath]]:
 
 def _rolls_to_next_version(key: str, workload: Object, scope: Scope) -> bool:
     """Whether pods with the old value of a label keep running while those with the next value start."""
-    if value_at(workload, "spec.strategy.type") == "Recreate":
+    if uses_recreate(value_at(workload, "spec")):
         return False
 
     value = _pod_labels(workload)[key]

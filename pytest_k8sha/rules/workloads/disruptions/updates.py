@@ -11,7 +11,13 @@ from pytest_k8sha.core.errors import Inconclusive, RequestError
 from pytest_k8sha.core.finding import Finding, Location
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
-from pytest_k8sha.core.kubernetes.quantity import scaled
+from pytest_k8sha.core.kubernetes.rollouts import (
+    DEFAULT_LIMIT,
+    is_on_delete,
+    max_unavailable,
+    update_limits,
+    uses_recreate,
+)
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import custom_kinds, remedies, unmanaged_pods
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
@@ -142,7 +148,7 @@ def _judge_strategy(
 
     if inventory.must_run_alone(workload):
         return Finding.not_applicable(workload, ALONE)
-    if value_at(workload.spec, "strategy.type") == "Recreate":
+    if uses_recreate(workload.spec):
         return _judge_recreate(inventory, topology, workload)
     return _judge_rolling_update(inventory, topology, workload, allowed)
 
@@ -160,7 +166,7 @@ class _RoomForUpdates:
             has_resources = value_at(self._inventory.nodes[0], "status.allocatable")
             pod = self._next_pods.get(id(workload)) if has_resources else None
             if pod:
-                is_needed = not rollouts.unavailable(workload, workload.replicas)
+                is_needed = not max_unavailable(workload.kind, workload.spec, workload.replicas)
                 return self._placement.extra_pod(pod, is_needed=is_needed) or passed
         except (Inconclusive, RequestError) as error:
             return Finding.skipped(workload, f"it is unknown whether a new pod fits: {error}")
@@ -265,10 +271,10 @@ def _judge_rolling_update(
     """Judges whether an update keeps enough replicas, and then whether its surge pod can start."""
     replicas = inventory.wanted(workload)
     path, parameters = _parameters(workload)
-    max_unavailable = parameters.get("maxUnavailable", "25%")
-    unavailable = min(replicas, scaled(max_unavailable, replicas, up=False))
-    if not unavailable and not scaled(parameters.get("maxSurge", "25%"), replicas, up=True):
-        unavailable = min(replicas, 1)  # else no update could begin (``ResolveFenceposts``)
+    unavailable = min(replicas, update_limits(parameters, replicas).unavailable)
+    setting = parameters.get("maxUnavailable")
+    if setting is None:
+        setting = DEFAULT_LIMIT
 
     # The budget's other workloads are assumed to have all their replicas.
     budgets = [
@@ -281,7 +287,7 @@ def _judge_rolling_update(
     result = Finding.that(
         unavailable == 0 or replicas - unavailable >= stay,
         workload,
-        f"maxUnavailable {max_unavailable} of {replicas} leaves {replicas - unavailable} serving, "
+        f"maxUnavailable {setting} of {replicas} leaves {replicas - unavailable} serving, "
         f"{stay} must stay available",
         rule=_RULE,
         remedy=f"set {path}.{on_full_nodes}maxUnavailable: 0 and maxSurge: 1 only if a node has room for an extra pod",
@@ -323,7 +329,7 @@ def _judge_rolling_update(
         )
 
     observation = (
-        f"maxUnavailable {max_unavailable} of {replicas} stops no pod until a new one is ready, "
+        f"maxUnavailable {setting} of {replicas} stops no pod until a new one is ready, "
         f"and {obstacle.reason}"
     )
     if not obstacle.certain:
@@ -335,13 +341,9 @@ def _judge_rolling_update(
 
 
 def _judge_stateful_set(workload: Workload) -> Finding:
-    strategy = workload.spec.get("updateStrategy") or {}
-    max_unavailable = (strategy.get("rollingUpdate") or {}).get("maxUnavailable", 1)
-    # The controller rounds down, though the API reference says up (``getStatefulSetMaxUnavailable``).
-    unavailable = min(
-        workload.replicas, max(1, scaled(max_unavailable, workload.replicas, up=False))
-    )
-    if strategy.get("type") == "OnDelete":
+    limit = max_unavailable("StatefulSet", workload.spec, workload.replicas)
+    unavailable = min(workload.replicas, limit)
+    if is_on_delete(workload.obj):
         return Finding.not_applicable(
             workload, "updateStrategy OnDelete: pods are updated only when an operator deletes them"
         )

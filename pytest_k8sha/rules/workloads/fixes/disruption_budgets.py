@@ -9,6 +9,7 @@ from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.fix import Change, Fix
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.rollouts import max_unavailable
 from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import (
     desired_healthy,
     selected_replicas,
@@ -58,7 +59,7 @@ def _max_unavailable(inventory: Inventory, workload: Workload) -> int:
     A budget that is stricter than the update strategy would be a new problem: a rolling update ignores it.
     """
     replicas = inventory.wanted(workload)
-    stopped = rollouts.unavailable(workload, replicas)
+    stopped = max_unavailable(workload.kind, workload.spec, replicas)
     return stopped if 1 < stopped < replicas else 1
 
 

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.fix import Change, Fix
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
+from pytest_k8sha.core.kubernetes.rollouts import max_unavailable, uses_recreate
 from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import desired_healthy
 from pytest_k8sha.rules.workloads.fixes import disruption_budgets, rollouts, spreading
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable, per_workload
@@ -41,7 +42,7 @@ def _has_reason_for_few_replicas(planner: Planner, workload: Workload) -> bool:
     inventory = planner.inventory
 
     # More replicas would not replicate data, and Recreate says that two pods must not run at once.
-    if rollouts.holds_data(workload) or rollouts.is_recreated(workload):
+    if rollouts.holds_data(workload) or uses_recreate(workload.spec):
         return True
     if shared_claims.stops_first(workload) or scale_to_zero.scaler_of(workload):
         return True
@@ -165,8 +166,9 @@ def _describe_details(
 
 def _needs_surge(workload: Workload) -> bool:
     """Whether the current strategy would cause an outage now, or later exceed a budget that allows one eviction."""
-    stops_all = rollouts.unavailable(workload, workload.replicas) >= workload.replicas
-    return stops_all or rollouts.unavailable(workload, REPLICAS) > 1
+    stopped = max_unavailable(workload.kind, workload.spec, workload.replicas)
+    stops_all = stopped >= workload.replicas
+    return stops_all or max_unavailable(workload.kind, workload.spec, REPLICAS) > 1
 
 
 def _scaling_changes(

@@ -10,6 +10,12 @@ from pytest_k8sha.core.kubernetes import pod_resources
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.quantity import scaled
+from pytest_k8sha.core.kubernetes.rollouts import (
+    is_manual,
+    max_unavailable,
+    partition_of,
+    uses_recreate,
+)
 from pytest_k8sha.rules.workloads.disruptions import surge
 from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import counts
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, per_workload
@@ -55,24 +61,6 @@ def holds_data(workload: Workload) -> bool:
     )
 
 
-def is_recreated(workload: Workload) -> bool:
-    return bool(value_at(workload.spec, "strategy.type") == "Recreate")
-
-
-def unavailable(workload: Workload, replicas: int) -> int:
-    """How many of ``replicas`` pods an update stops before a new one is ready."""
-    if workload.kind != "Deployment":
-        limit = value_at(workload.spec, "updateStrategy.rollingUpdate.maxUnavailable")
-        return max(1, scaled(limit, replicas, up=workload.kind == "DaemonSet"))
-    if is_recreated(workload):
-        return replicas
-
-    rolling = value_at(workload.spec, "strategy.rollingUpdate") or {}
-    stopped = scaled(rolling.get("maxUnavailable", "25%"), replicas, up=False)
-    # If both values round to 0, the Deployment controller uses a maxUnavailable of 1.
-    return stopped or int(not scaled(rolling.get("maxSurge", "25%"), replicas, up=True))
-
-
 def has_room(planner: Planner, workload: Workload, added: int = 0) -> bool:
     """Whether a surge pod can start next to the replicas and ``added`` more. Quotas with scopes are not evaluated."""
     quotas = planner.quotas(workload.namespace)
@@ -93,9 +81,7 @@ def can_replace_pods(planner: Planner, workload: Workload) -> bool:
     if workload.scalable and len(pods) != workload.replicas:
         return False
 
-    strategy = workload.spec.get("updateStrategy") or {}
-    is_manual = workload.spec.get("paused") or strategy.get("type") == "OnDelete"
-    if is_manual or value_at(strategy, "rollingUpdate.partition"):
+    if is_manual(workload.obj) or partition_of(workload.obj):
         return False
     if workload.spec.get("volumeClaimTemplates") or (len(pods) == 1 and holds_data(workload)):
         return False
@@ -146,7 +132,7 @@ def is_safe(planner: Planner, workload: Workload) -> bool:
     if not can_replace_pods(planner, workload):
         return False
     replicas = len(planner.inventory.pods_of(workload))
-    stopped = unavailable(workload, replicas)
+    stopped = max_unavailable(workload.kind, workload.spec, replicas)
     return stopped < replicas and (stopped > 0 or has_room(planner, workload))
 
 
@@ -218,7 +204,7 @@ def fix(planner: Planner, result: Finding) -> Fix | None:
     inventory = planner.inventory
     if singletons.exemption(workload.pod):
         return None
-    if is_recreated(workload) or shared_claims.stops_first(workload):
+    if uses_recreate(workload.spec) or shared_claims.stops_first(workload):
         return None
 
     # A constraint that counts the old pods can block a surge pod, and leaves the new pods unevenly spread.

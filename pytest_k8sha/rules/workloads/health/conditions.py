@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.listing.summaries import ERRORS, PARTS, PHASES
-from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.conditions import is_condition_outdated, is_ready
 from pytest_k8sha.core.kubernetes.objects import group_of, value_at
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.rules.workloads.health import fields, polarity
@@ -113,8 +113,8 @@ def _of_conditions(
 
 def _is_stale(obj: Object, condition: polarity.Condition) -> bool:
     """Whether a condition, or else the whole status, describes an earlier spec."""
-    observed = condition.get("observedGeneration", obj["status"].get("observedGeneration"))
-    return isinstance(observed, int) and 0 < observed < obj["metadata"].get("generation", 0)
+    source = condition if "observedGeneration" in condition else obj["status"]
+    return is_condition_outdated(obj, source)
 
 
 def _of_phase(state: ClusterState, obj: Object) -> Iterator[Symptom]:

@@ -5,7 +5,8 @@ from __future__ import annotations
 from itertools import islice
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.core.kubernetes.quantity import scaled
+from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.rollouts import update_limits, uses_recreate
 from pytest_k8sha.core.kubernetes.selectors import text
 from pytest_k8sha.rules.workloads.custom_kinds import revision_labels
 from pytest_k8sha.rules.workloads.fixes import spreading
@@ -60,13 +61,12 @@ def counts_other_pods(topology: Topology, workload: Workload, term: Term) -> Wea
         remedy = f"set {field} to {own_labels(workload)}"
         return Weakness("spread-selector-too-broad", observation, remedy, field)
 
-    strategy = workload.spec.get("strategy") or {}
-    if workload.kind != "Deployment" or strategy.get("type") == "Recreate":
+    if workload.kind != "Deployment" or uses_recreate(workload.spec):
         return None
 
     replicas = inventory.wanted(workload)
-    max_surge = (strategy.get("rollingUpdate") or {}).get("maxSurge", "25%")
-    surge = min(replicas, scaled(max_surge, replicas, up=True))
+    limits = update_limits(value_at(workload.spec, "strategy.rollingUpdate"), replicas)
+    surge = min(replicas, limits.surge)
     remaining_domains = len(topology.domains(topology.specs(workload), term.key)) - 1
     # The last new pod joins all others only if each other domain still has enough old pods.
     if not 0 < remaining_domains * (replicas - term.max_skew) <= surge:

@@ -13,6 +13,7 @@ from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.add_ons import GracefulShutdown
 from pytest_k8sha.core.finding import Finding, Subject
 from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.rollouts import uses_recreate
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import custom_kinds, remedies, state, unmanaged_pods
@@ -113,7 +114,7 @@ def shutdown(inventory: Inventory) -> Iterator[Finding]:
 
 def _stops_before_replacement(inventory: Inventory, workload: Workload) -> bool:
     """Whether the workload has one pod, which stops before its replacement starts."""
-    is_recreated = value_at(workload.spec, "strategy.type") == "Recreate"
+    is_recreated = uses_recreate(workload.spec)
     is_single = workload.scalable and workload.replicas == inventory.wanted(workload) == 1
     return is_single and (is_recreated or workload.kind == "StatefulSet")
 

@@ -6,6 +6,7 @@ import re
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.rollouts import uses_recreate
 from pytest_k8sha.rules.workloads import namespaces, operators, state
 from pytest_k8sha.rules.workloads.scaling import singletons
 
@@ -73,9 +74,8 @@ def stops_first(workload: Workload) -> bool:
     if workload.replicas != 1:
         return False
 
-    strategy = workload.spec.get("strategy") or {}
-    max_surge = value_at(strategy, "rollingUpdate.maxSurge")
-    return strategy.get("type") == "Recreate" or max_surge in {0, "0%"}
+    max_surge = value_at(workload.spec, "strategy.rollingUpdate.maxSurge")
+    return uses_recreate(workload.spec) or max_surge in {0, "0%"}
 
 
 def is_single_by_choice(inventory: Inventory, workload: Workload) -> bool:
@@ -83,7 +83,7 @@ def is_single_by_choice(inventory: Inventory, workload: Workload) -> bool:
 
     A database has this strategy because of its volume, which says nothing about the outage.
     """
-    if workload.replicas != 1 or value_at(workload.spec, "strategy.type") != "Recreate":
+    if workload.replicas != 1 or not uses_recreate(workload.spec):
         return False
     return not (inventory.indexes.autoscaler_of(workload) or state.is_database(workload))
 

@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.kubernetes.rollouts import is_manual, partition_of
 from pytest_k8sha.faults.probes.cluster_health.state_recorder import ClusterState, StateRecorder
 from pytest_k8sha.faults.probes.traffic import NO_FRONT, Traffic
 from pytest_k8sha.rules.catalogue import Cause, check
@@ -230,9 +231,17 @@ def update_obstacle(workload: Workload) -> str:
     if not workload.builtin:
         return f"this trial updates only Deployments and StatefulSets of the API group apps, not a {workload.kind}"
 
-    on_delete = (workload.spec.get("updateStrategy") or {}).get("type") == "OnDelete"
-    if workload.spec.get("paused") or on_delete:
+    if is_manual(workload.obj):
         return "it is paused, or updated by hand (OnDelete)"
+
+    # The pods below the partition keep serving, so a rollout without lost requests would prove nothing about them.
+    partition = partition_of(workload.obj)
+    if partition:
+        kept = min(partition, workload.replicas)
+        return (
+            f"spec.updateStrategy.rollingUpdate.partition is {partition}, "
+            f"so a rollout would not replace {kept} of its {workload.replicas} pods"
+        )
     return ""
 
 

@@ -17,6 +17,8 @@ from pytest_k8sha.clusters.cleanup.undo import Undo
 from pytest_k8sha.clusters.cleanup.undo_names import IMAGES
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, K8shaError
+from pytest_k8sha.core.kubernetes.conditions import is_observed
+from pytest_k8sha.core.kubernetes.rollouts import is_complete, replica_counts
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.faults.chaos.lock import ClusterLock
@@ -252,19 +254,17 @@ def _begin(workload: Workload, state: ClusterState | None) -> Rollout:
 
 def _incomplete_reason(obj: dict[str, Any], rollout: Rollout, state: ClusterState) -> str:
     """Returns why a rollout is incomplete, if it is: as in `kubectl rollout status`, or because old pods remain."""
-    status = obj.get("status") or {}
     workload = Workload(obj)
-    replicas = workload.replicas
-    if int(status.get("observedGeneration") or 0) < int(obj["metadata"].get("generation") or 0):
+    if not is_observed(obj):
         return "the controller has not seen it yet"
 
-    updated = int(status.get("updatedReplicas") or 0)
-    ready = int(status.get("readyReplicas") or 0)
-    total = int(status.get("replicas") or 0)
-    if updated < replicas or ready < replicas or total > updated:
+    if not is_complete(obj):
+        desired, total, updated, ready, available = replica_counts(obj)
         reasons = {pod.trouble for pod in state.of(workload) if pod.trouble}
         details = f": {'; '.join(sorted(reasons))}" if reasons else ""
-        return f"{updated} of {replicas} replicas updated, {ready} ready, {total} in total{details}"
+        progress = f"{updated} of {desired} replicas updated, {ready} ready, {available} available"
+        return f"{progress}, {total} in total{details}"
+
     # The status does not count terminating pods, but they can still lose requests. A state that was
     # read before the rollout began says nothing about them.
     if state.asked < rollout.began or any(pod.uid in rollout.old for pod in state.of(workload)):

@@ -9,12 +9,12 @@ from pytest_k8sha.clusters.verbs.conditions import readiness
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
+from pytest_k8sha.core.kubernetes.rollouts import is_on_delete, is_settled
 from pytest_k8sha.core.wait import report_wait
 from pytest_k8sha.systems.helm.releases import simulation
 from pytest_k8sha.systems.helm.releases.objects import WORKLOADS, ReleaseObjects
 from pytest_k8sha.systems.helm.releases.pod_failures import PodFailure, diagnose
 from pytest_k8sha.whatif.change.manifests import Key
-from pytest_k8sha.whatif.change.settling import is_manual
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -188,12 +188,8 @@ def _is_finished(obj: Object) -> bool:
     if obj["kind"] == "Pod":
         return bool(value_at(obj, "status.phase") == "Succeeded")
 
-    if is_manual(obj):
-        # With OnDelete, the pods keep their template. They only have to be ready.
-        status = obj.get("status") or {}
-        desired = obj["spec"].get("replicas", status.get("desiredNumberScheduled"))
-        ready = status.get("readyReplicas", status.get("numberReady", 0))
-        return "observedGeneration" in status and ready == desired
+    if is_on_delete(obj):
+        return is_settled(obj)
 
     is_ready, _ = readiness(obj)
     return is_ready

@@ -464,6 +464,7 @@ def rolled(**status: int) -> dict[str, Any]:
         "replicas": 2,
         "updatedReplicas": 2,
         "readyReplicas": 2,
+        "availableReplicas": 2,
         **status,
     }
     return {"kind": "Deployment", "metadata": meta, "spec": spec, "status": seen}
@@ -494,7 +495,7 @@ def test_an_update_is_over_when_nothing_old_is_left() -> None:
         "a look from before the update proves nothing"
     )
     assert "not seen" in left(rolled(observedGeneration=2), one, gone)
-    for status in ({"updatedReplicas": 1}, {"readyReplicas": 1}, {"replicas": 3}):
+    for status in ({"updatedReplicas": 1}, {"availableReplicas": 1}, {"replicas": 3}):
         assert "replicas updated" in left(rolled(**status), one, gone)
 
 

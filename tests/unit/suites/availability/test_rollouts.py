@@ -58,12 +58,23 @@ class World:
 
     def _get(self, name: str, namespace: str) -> dict[str, Any]:
         assert (namespace, name) == ("shop", "web")
-        status = {"observedGeneration": 1, "replicas": 2, "updatedReplicas": 2, "readyReplicas": 2}
+        status = {
+            "observedGeneration": 1,
+            "replicas": 2,
+            "updatedReplicas": 2,
+            "readyReplicas": 2,
+            "availableReplicas": 2,
+        }
         pod = {"containers": [FIRST, {"name": "log", "image": "log:1"}]}
         if self.initial:
             pod["initContainers"] = [{"name": name} for name in self.initial]
         spec = {"replicas": 2, "template": {"spec": pod}}
-        return {"metadata": {"name": name, "generation": 1}, "spec": spec, "status": status}
+        return {
+            "kind": "Deployment",
+            "metadata": {"name": name, "generation": 1},
+            "spec": spec,
+            "status": status,
+        }
 
     def _request(self, _: str, path: str, *, body: dict[str, Any], content_type: str) -> None:
         assert path == "shop/web"

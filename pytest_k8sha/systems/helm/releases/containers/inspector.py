@@ -9,6 +9,7 @@ from pytest_k8sha.clusters.verbs import container_logs
 from pytest_k8sha.clusters.verbs.failures import NEVER
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.conditions import is_observed
 from pytest_k8sha.core.kubernetes.objects import annotations_of, is_being_deleted, name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
@@ -136,7 +137,7 @@ class Inspector:
             return []
 
         pods = pods_of(workload, neighbours)
-        if value_at(workload, "status.observedGeneration") != workload["metadata"]["generation"]:
+        if not is_observed(workload):
             return pods
 
         revision = annotations_of(workload).get(_REVISION)

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
-from pytest_k8sha.core.kubernetes.quantity import scaled
+from pytest_k8sha.core.kubernetes.rollouts import max_unavailable, uses_recreate
 from pytest_k8sha.faults.probes.sample import Outcome, Sample
 from pytest_k8sha.systems.helm.releases.objects import pods_of
 from pytest_k8sha.systems.helm.upgrades.real_pods.observations import Reason
@@ -220,10 +220,4 @@ def _runs_to_completion(pod: Object) -> bool:
 
 def _allows_gap(deployment: Object) -> bool:
     spec = deployment["spec"]
-    if spec["strategy"]["type"] == "Recreate":
-        return True
-
-    rolling = spec["strategy"]["rollingUpdate"]
-    surge = scaled(rolling["maxSurge"], spec["replicas"], up=True)
-    unavailable = scaled(rolling["maxUnavailable"], spec["replicas"], up=False)
-    return unavailable > 0 or surge == 0
+    return uses_recreate(spec) or max_unavailable("Deployment", spec, spec["replicas"]) > 0
