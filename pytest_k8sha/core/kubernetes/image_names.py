@@ -1,0 +1,85 @@
+"""The parts of an image name, ``[REGISTRY/]PATH[:TAG][@DIGEST]``.
+
+Source: ``splitDockerDomain`` and ``ParseDockerRef`` in https://github.com/distribution/reference.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, NamedTuple
+
+DOCKER_HUB = "docker.io"
+
+
+class ImageName(NamedTuple):
+    """An image name as it is written. ``repository`` precedes the tag and the digest, which can be empty."""
+
+    repository: str
+    tag: str
+    digest: str
+
+    @property
+    def registry(self) -> str:
+        """The host, with its port, from which the image is pulled."""
+        return canonical_registry(self._written_registry or DOCKER_HUB)
+
+    @property
+    def path(self) -> str:
+        """The name within the registry, such as ``library/redis`` for ``redis``."""
+        path = self.repository.removeprefix(f"{self._written_registry}/")
+        if self.registry == DOCKER_HUB and "/" not in path:
+            return f"library/{path}"
+        return path
+
+    @property
+    def base_name(self) -> str:
+        """The last part of the path, which mirrors keep."""
+        return self.repository.rpartition("/")[2]
+
+    @property
+    def reference(self) -> str:
+        """The version that is pulled. A digest counts, whatever the tag says."""
+        return self.digest or self.tag or "latest"
+
+    @property
+    def is_latest(self) -> bool:
+        """Whether the image has no digest, and either the tag ``latest`` or none."""
+        return self.reference == "latest"
+
+    @property
+    def _written_registry(self) -> str:
+        first, slash, _ = self.repository.partition("/")
+        # A path cannot have capital letters.
+        is_host = "." in first or ":" in first or first == "localhost" or first != first.lower()
+        return first if slash and is_host else ""
+
+
+def split_image(image: str) -> ImageName:
+    """Returns the parts of an image name, without validating them."""
+    name, _, digest = image.partition("@")
+    # A colon before the last slash belongs to the registry's port.
+    parents, slash, last = name.rpartition("/")
+    base_name, _, tag = last.partition(":")
+    return ImageName(f"{parents}{slash}{base_name}", tag, digest)
+
+
+def image_of(container: Mapping[str, Any]) -> ImageName:
+    """Returns the parts of a container's image. They are empty if it names none."""
+    return split_image(str(container.get("image") or ""))
+
+
+def program_of(container: Mapping[str, Any]) -> str:
+    """Returns ``redis`` for a container with the image ``docker.io/library/redis:7``."""
+    return image_of(container).base_name
+
+
+def canonical_registry(host: str) -> str:
+    """Replaces the former host name of Docker Hub."""
+    return DOCKER_HUB if host == f"index.{DOCKER_HUB}" else host
+
+
+def full_name(image: str) -> str:
+    """Returns the name under which containerd keeps an image: with its registry, and with a digest or a tag."""
+    name = split_image(image)
+    separator = "@" if name.digest else ":"
+    return f"{name.registry}/{name.path}{separator}{name.reference}"
