@@ -6,6 +6,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.endpoints import endpoints_in, is_serving_endpoint
+from pytest_k8sha.core.kubernetes.well_known_labels import SERVICE_NAME
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.network import http_request
 from pytest_k8sha.drills.context import Context, StepOutcome
@@ -56,25 +58,16 @@ def observe(context: Context) -> StepOutcome:
 def _count(cluster: Cluster, service: str) -> int:
     namespace, _, name = service.partition("/")
     slices = cluster.resource("discovery.k8s.io/v1", "EndpointSlice")
-    return serving_endpoints(slices.list(namespace, labels=f"kubernetes.io/service-name={name}"))
+    return serving_endpoints(slices.list(namespace, labels=f"{SERVICE_NAME}={name}"))
 
 
 def serving_endpoints(slices: Iterable[Object]) -> int:
     """Returns the number of endpoints that serve. A pod with two address families counts once."""
     names = set()
-    for endpoint_slice in slices:
-        for endpoint in endpoint_slice.get("endpoints") or []:
-            if _is_serving(endpoint):
-                target = endpoint.get("targetRef") or {}
-                names.add(target.get("name") or endpoint["addresses"][0])
+    for endpoint in filter(is_serving_endpoint, endpoints_in(slices)):
+        target = endpoint.get("targetRef") or {}
+        names.add(target.get("name") or endpoint["addresses"][0])
     return len(names)
-
-
-def _is_serving(endpoint: Object) -> bool:
-    conditions = endpoint.get("conditions") or {}
-    # `ready` is always true with publishNotReadyAddresses, so `serving` counts where it is set.
-    serving = conditions.get("serving", conditions.get("ready", True))
-    return bool(serving) and not conditions.get("terminating")
 
 
 def by_endpoints(counts: Mapping[str, tuple[int, int]], primary: str) -> Observation:

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.kubernetes.endpoints import service_name_of
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, name_of
 from pytest_k8sha.core.kubernetes.owners import owner_of
 
@@ -301,7 +302,7 @@ def _by_service(slices: list[Object]) -> dict[tuple[str, str], list[Object]]:
     """Groups EndpointSlices by the namespace and name of their Service."""
     grouped: dict[tuple[str, str], list[Object]] = {}
     for item in slices:
-        service = labels_of(item).get("kubernetes.io/service-name", "")
+        service = service_name_of(item)
         grouped.setdefault((item["metadata"]["namespace"], service), []).append(item)
     return grouped
 

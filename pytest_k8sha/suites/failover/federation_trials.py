@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.identity import ClusterSubject
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.endpoints import ready_endpoints, service_name_of
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.disaster_recovery.multicluster.hub import Placement
 from pytest_k8sha.disaster_recovery.multicluster.propagation import (
     CHANGE_CONTROLS,
@@ -412,12 +413,5 @@ def _ready_addresses(sample: Sample, name: str) -> set[str]:
     services = set(map(name_of, cluster.resource("v1", "Service").list(sample.namespace)))
     slices = cluster.resource("discovery.k8s.io/v1", "EndpointSlice").list(sample.namespace)
 
-    addresses: set[str] = set()
-    for endpoint_slice in slices:
-        if labels_of(endpoint_slice).get("kubernetes.io/service-name") not in services:
-            continue
-        for endpoint in endpoint_slice.get("endpoints") or []:
-            # The API says to treat an unset condition as ready.
-            if (endpoint.get("conditions") or {}).get("ready", True):
-                addresses.update(endpoint["addresses"])
-    return addresses
+    own_slices = [item for item in slices if service_name_of(item) in services]
+    return {ip for endpoint in ready_endpoints(own_slices) for ip in endpoint["addresses"]}

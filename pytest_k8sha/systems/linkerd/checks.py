@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.endpoints import ready_endpoints, slices_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.extension import (
     Cause,
@@ -253,10 +254,6 @@ def _judge_mirror(judge: Judge, mirror: Object, scope: Scope, *, is_linked: bool
     """Judges whether a mirrored Service can carry traffic. ``is_linked``: a Link to its source cluster exists."""
     source = labels_of(mirror)[SOURCE_CLUSTER]
     slices = scope.by_name("discovery.k8s.io", "EndpointSlice", mirror["metadata"]["namespace"])
-    endpoints: list[Object] = []
-    for endpoint_slice in slices.values():
-        if labels_of(endpoint_slice).get("kubernetes.io/service-name") == name_of(mirror):
-            endpoints.extend(endpoint_slice.get("endpoints") or ())
 
     if not is_linked:
         remedy = f"link {source} again, or remove the routes to this Service and delete it"
@@ -264,7 +261,7 @@ def _judge_mirror(judge: Judge, mirror: Object, scope: Scope, *, is_linked: bool
     elif REMOTE_DISCOVERY in labels_of(mirror):
         judge.skipped(mirror, f"with remote discovery, its endpoints are stored only in {source}")
         return
-    elif any(value_at(endpoint, "conditions.ready") is not False for endpoint in endpoints):
+    elif ready_endpoints(slices_of(name_of(mirror), slices.values())):
         problems = []
     else:
         remedy = f"check the gateway with `linkerd multicluster gateways`, and the pods of the Service in {source}"

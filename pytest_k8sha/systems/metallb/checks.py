@@ -6,12 +6,12 @@ import re
 from collections import defaultdict
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.endpoints import ready_endpoints, slices_of
 from pytest_k8sha.extension import (
     Cause,
     FieldPath,
     Scope,
     check,
-    labels_of,
     name_of,
     redact_text,
     value_at,
@@ -147,13 +147,7 @@ def _judge_announcement(judge: Judge, service: Object, scope: Scope, nodes: set[
 
 def _has_ready_endpoint(service: Object, scope: Scope) -> bool:
     slices = scope.by_name("discovery.k8s.io", "EndpointSlice", service["metadata"]["namespace"])
-    for endpoint_slice in slices.values():
-        if labels_of(endpoint_slice).get("kubernetes.io/service-name") != name_of(service):
-            continue
-        for endpoint in endpoint_slice.get("endpoints") or ():
-            if value_at(endpoint, "conditions.ready") is not False:  # unset means ready
-                return True
-    return False
+    return bool(ready_endpoints(slices_of(name_of(service), slices.values())))
 
 
 CHECKS = [check_pools]

@@ -13,7 +13,8 @@ from typing import TYPE_CHECKING, Any, Self
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import RequestError
 from pytest_k8sha.core.kubernetes.conditions import is_ready
-from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
+from pytest_k8sha.core.kubernetes.endpoints import ready_endpoints, service_name_of
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.pod_status import restart_count
 from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.wait import eventually, wait_at_most
@@ -216,14 +217,9 @@ def serving(slices: Iterable[Mapping[str, Any]]) -> dict[tuple[str, str], frozen
     """Returns the uids of the pods that get new connections, by Service."""
     ready_uids: dict[tuple[str, str], frozenset[str]] = {}
     for endpoint_slice in slices:
-        name = labels_of(endpoint_slice).get("kubernetes.io/service-name", "")
+        name = service_name_of(endpoint_slice)
         key = str(endpoint_slice["metadata"].get("namespace", "")), name
-        # An unset condition counts as true, as the EndpointSlice API defines.
-        ready = [
-            e
-            for e in endpoint_slice.get("endpoints") or []
-            if value_at(e, "conditions.ready") is not False
-        ]
+        ready = ready_endpoints([endpoint_slice])
         uids = {uid for endpoint in ready if (uid := value_at(endpoint, "targetRef.uid"))}
         ready_uids[key] = ready_uids.get(key, frozenset()) | uids
     return ready_uids

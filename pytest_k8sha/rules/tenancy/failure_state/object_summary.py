@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
+from pytest_k8sha.core.kubernetes.endpoints import ready_endpoints
 from pytest_k8sha.core.kubernetes.objects import Object, labels_of, name_of
 from pytest_k8sha.core.kubernetes.pod_status import container_statuses, restart_count
 
@@ -125,7 +126,7 @@ def service(obj: Object) -> tuple[str, bool]:
 
 def endpoints(obj: Object) -> tuple[str, bool]:
     ends = obj.get("endpoints") or []
-    ready = [e for e in ends if (e.get("conditions") or {}).get("ready")]
+    ready = ready_endpoints([obj])
     return f"{name_of(obj)}: {len(ready)} of {len(ends)} endpoints ready", len(ready) < len(ends)
 
 

@@ -10,7 +10,7 @@ from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.fix import Fix
-from pytest_k8sha.core.kubernetes.objects import labels_of
+from pytest_k8sha.core.kubernetes.endpoints import ready_endpoints, slices_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.lint.manifest_rules.webhook_rules import webhook_mistakes
@@ -136,15 +136,7 @@ def _check_manual_endpoints(cluster: Cluster, hook: Hook) -> Iterator[Finding]:
         return
 
     slices = cluster.snapshot.list("discovery.k8s.io/v1", "EndpointSlice", meta["namespace"])
-    own_slices = [
-        s for s in slices if labels_of(s).get("kubernetes.io/service-name") == meta["name"]
-    ]
-    endpoints = [
-        endpoint
-        for endpoint_slice in own_slices
-        for endpoint in endpoint_slice.get("endpoints") or []
-    ]
-    if not any((endpoint.get("conditions") or {}).get("ready", True) for endpoint in endpoints):
+    if not ready_endpoints(slices_of(meta["name"], slices)):
         observation = "its Service has no selector and no ready endpoint, so every request that it matches is rejected"
         remedy = "give the Service a selector for the webhook's pods, or an EndpointSlice"
         yield Finding.failed(
