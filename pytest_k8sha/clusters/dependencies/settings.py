@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.dependencies.addresses import is_secret
+from pytest_k8sha.core.kubernetes.flags import command_line
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.edges import Source
@@ -54,7 +55,7 @@ def settings(pod: Object, namespace: str, config_maps: ConfigMaps) -> Iterator[_
         for name in environment:
             yield "environment", name, name, _value_with_port(name, environment)
 
-        arguments = [*(container.get("command") or ()), *(container.get("args") or ())]
+        arguments = command_line(container)
         if arguments:
             line = _expanded(_command_line(arguments), environment)
             yield "arguments", f"container {container['name']}", "", line

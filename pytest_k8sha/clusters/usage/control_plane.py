@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.usage.model import ControlPlaneUsage
 from pytest_k8sha.core.errors import ApiError, KindNotServed, RequestError
+from pytest_k8sha.core.kubernetes.flags import command_line, flag_value
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 
@@ -66,10 +67,10 @@ def _etcd_quota(pods: list[Object]) -> float | None:
     """Returns the smallest quota of the members that are static pods and are configured by flags."""
     static = [pod for pod in pods if owner_of(pod).get("kind") == "Node"]
     quotas = []
-    for command in _commands(static, "etcd-"):
-        flag = re.search(r"--quota-backend-bytes[= ](\d{1,18})", command)
-        if flag:
-            quotas.append(int(flag[1]) or DEFAULT_ETCD_QUOTA)
+    for value in _flag_values(static, "etcd-", "--quota-backend-bytes"):
+        digits = re.match(r"\d{1,18}", value)
+        if digits:
+            quotas.append(int(digits[0]) or DEFAULT_ETCD_QUOTA)
     return min(quotas, default=None)
 
 
@@ -107,19 +108,24 @@ def _config_map(lists: Snapshot, name: str) -> Object:
 
 
 def _flag(pods: list[Object], program: str, flag: str) -> tuple[str, ...]:
-    commands = "\n".join(_commands(pods, program))
-    return _ipv4(re.findall(rf"--{flag}[= ]{_RANGES}", commands))
+    values = "\n".join(_flag_values(pods, program, f"--{flag}"))
+    return _ipv4(re.findall(rf"(?m)^{_RANGES}", values))
 
 
-def _commands(pods: list[Object], prefix: str) -> set[str]:
-    """Returns each command line as one text, since some distributions pass it to a shell."""
-    commands = set()
+def _flag_values(pods: list[Object], prefix: str, flag: str) -> list[str]:
+    """Returns the value that a flag has in each container of the pods whose names have this prefix."""
+    values = []
     for pod in pods:
-        if name_of(pod).startswith(prefix):
-            for container in pod["spec"]["containers"]:
-                words = [*(container.get("command") or ()), *(container.get("args") or ())]
-                commands.add(" ".join(words))
-    return commands
+        if not name_of(pod).startswith(prefix):
+            continue
+
+        for container in pod["spec"]["containers"]:
+            # Some distributions pass the whole command line to a shell.
+            words = [word.strip("\"'") for word in " ".join(command_line(container)).split()]
+            value = flag_value(words, flag)
+            if value:
+                values.append(value)
+    return values
 
 
 def _ipv4(values: list[str]) -> tuple[str, ...]:

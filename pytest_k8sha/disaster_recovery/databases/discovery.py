@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.core.errors import K8shaError, RequestError
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.flags import command_line
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
@@ -244,8 +245,7 @@ def _is_candidate(engine: Engine, container: Object, *, has_claim: bool) -> bool
     texts = [
         container["name"],
         container.get("image", ""),
-        *container.get("command", []),
-        *container.get("args", []),
+        *command_line(container),
     ]
     texts += [variable["name"] for variable in container.get("env") or [] if has_claim]
     ports = [port["containerPort"] for port in container.get("ports") or []]

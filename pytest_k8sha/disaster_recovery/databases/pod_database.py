@@ -13,6 +13,7 @@ from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.clusters.cleanup.undo_names import TABLES
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import EnvironmentFailure, Inconclusive, K8shaError
+from pytest_k8sha.core.kubernetes.flags import command_line
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
@@ -419,6 +420,5 @@ def _programs(pod: Object) -> str:
     """Returns the names, images and commands of a pod's containers, as text to search."""
     containers = [*pod["spec"]["containers"], *(pod["spec"].get("initContainers") or [])]
     return "\n".join(
-        " ".join([c["name"], c.get("image", ""), *(c.get("command") or []), *(c.get("args") or [])])
-        for c in containers
+        " ".join([c["name"], c.get("image", ""), *command_line(c)]) for c in containers
     )

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.twin.provider import about
+from pytest_k8sha.core.kubernetes.flags import command_line, parse_flags
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.rules.workloads.admission.admission_requests import Request
@@ -48,14 +49,12 @@ class SourceAdmission:
             labels = labels_of(pod)
             if "kube-apiserver" in (labels.get("component"), labels.get("k8s-app")):
                 for container in pod["spec"]["containers"]:
-                    arguments += container.get("command") or ()
-                    arguments += container.get("args") or ()
+                    arguments += command_line(container)
 
         flags: dict[str, set[str]] = {}
-        for argument in arguments:
-            if argument.startswith("--"):
-                flag, _, value = argument.partition("=")
-                flags.setdefault(flag, set()).update(value.split(","))
+        for flag in parse_flags(arguments):
+            if flag.name.startswith("--"):
+                flags.setdefault(flag.name, set()).update(flag.value.split(","))
         return flags
 
     @cached_property

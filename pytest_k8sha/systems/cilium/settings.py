@@ -3,8 +3,8 @@
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from itertools import pairwise
 
+from pytest_k8sha.core.kubernetes.flags import parse_flags
 from pytest_k8sha.extension import (
     Container,
     FieldPath,
@@ -113,12 +113,12 @@ def _read(config_map: Object, container: Container | None) -> Settings:
     settings = Settings(values, {key: FieldPath(config_map, ("data", key)) for key in values})
     if container:
         settings.version = container.version
-        for argument, following in pairwise([*container.argv, "--"]):
-            # A flag is --key=value, --key value, or --key alone for true.
-            match = re.fullmatch(r"--([a-z0-9-]+)(?:=(.*))?", argument)
-            if match:
-                values[match[1]] = match[2] or ("true" if following.startswith("-") else following)
-                settings.locations[match[1]] = container.location / "args"
+        for flag in parse_flags(container.argv):
+            if re.fullmatch(r"--[a-z0-9-]+", flag.name):
+                key = flag.name.removeprefix("--")
+                is_switch = not flag.value and not flag.has_equals_sign
+                values[key] = "true" if is_switch else flag.value
+                settings.locations[key] = container.location / "args"
     return settings
 
 

@@ -3,9 +3,9 @@
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
-from itertools import pairwise
 
 from pytest_k8sha.core import durations
+from pytest_k8sha.core.kubernetes.flags import flag_values
 from pytest_k8sha.extension import Container, FieldPath, Object, Scope, value_at
 from pytest_k8sha.systems.external_dns import GROUP
 
@@ -139,10 +139,8 @@ class Controller:
 
     def values(self, flag: str) -> list[str]:
         """Returns the values of a flag or of its variable. One that the pod template does not show contains ``$(``."""
-        argv = self.container.argv
         variable = f"EXTERNAL_DNS_{flag.upper().replace('-', '_')}"
-        values = [text.partition("=")[2] for text in argv if text.startswith(f"--{flag}=")]
-        values += [value for text, value in pairwise(argv) if text == f"--{flag}"]
+        values = flag_values(self.container.argv, f"--{flag}")
         if not values and variable in self.container.env:
             values = self.container.constants.get(variable, f"$({variable})").split("\n")
 

@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
+from pytest_k8sha.core.kubernetes.flags import command_line, parse_flags
 from pytest_k8sha.core.safety.redact import MASK
 from pytest_k8sha.extension import (
     Finding,
@@ -77,9 +78,8 @@ def _read_instance(cluster: Cluster, controller: str) -> Nginx:
     for kind in ("Deployment", "DaemonSet"):
         for workload in cluster.snapshot.list("apps/v1", kind):
             for container in workload["spec"]["template"]["spec"]["containers"]:
-                arguments = [*(container.get("command") or []), *(container.get("args") or [])]
-                pairs = (argument.lstrip("-").partition("=") for argument in arguments)
-                flags = {name: value for name, _, value in pairs}
+                arguments = command_line(container)
+                flags = {flag.name.lstrip("-"): flag.value for flag in parse_flags(arguments)}
                 default = CLASS_BY_DEFAULT if PROGRAM in arguments else ""
                 if flags.get("controller-class", default) == controller:
                     namespace = workload["metadata"]["namespace"]

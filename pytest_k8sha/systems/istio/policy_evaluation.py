@@ -16,10 +16,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
-from itertools import pairwise, zip_longest
+from itertools import zip_longest
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from pytest_k8sha.core import yaml_io
+from pytest_k8sha.core.kubernetes.flags import command_line, parse_flags
 from pytest_k8sha.extension import NotEvaluated, annotations_of, labels_of, name_of, selects
 from pytest_k8sha.rules.tenancy.network.cluster_view import containers, tcp_ports
 from pytest_k8sha.rules.tenancy.network.conditions import (
@@ -225,7 +226,7 @@ class Istio(Mesh):
         # The options of the init container, which sets up the redirection, override the annotations.
         for each in containers(pod):
             if each["name"] == "istio-init":
-                options = dict(pairwise(each.get("args") or []))
+                options = {flag.name: flag.value for flag in parse_flags(command_line(each))}
                 included = options.get("-b", included)
                 excluded = options.get("-d", excluded)
                 interfaces = options.get("-c", interfaces)

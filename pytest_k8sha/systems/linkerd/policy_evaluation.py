@@ -12,11 +12,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from itertools import pairwise
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.flags import boolean_flag, flag_values
 from pytest_k8sha.extension import (
     NotEvaluated,
     annotations_of,
@@ -196,17 +196,18 @@ class Linkerd(Mesh):
         for container in containers(pod):
             if container["name"] == "linkerd-init":
                 arguments.extend(container.get("args") or ())
-        options = dict(pairwise(arguments))
-        ports = _skipped_ports(pod, options.get("--inbound-ports-to-ignore", ""))
+
+        ports = _skipped_ports(pod, ",".join(flag_values(arguments, "--inbound-ports-to-ignore")))
 
         proxy = self._configured(pod, injected_policy)
         # An annotation that is added later does not change what the init container has redirected.
         if arguments:
-            subnets = options.get("--subnets-to-ignore", "")
+            subnets = ",".join(flag_values(arguments, "--subnets-to-ignore"))
             proxy = replace(proxy, skipped_ports=ports, skipped_subnets=subnets)
 
         initial_policy = injected_policy or proxy.default_policy
-        return replace(proxy, skips_ipv6="--ipv6=false" in arguments, initial_policy=initial_policy)
+        skips_ipv6 = boolean_flag(arguments, "--ipv6") is False
+        return replace(proxy, skips_ipv6=skips_ipv6, initial_policy=initial_policy)
 
     def _configured(self, obj: Object, injected_policy: str = "") -> Proxy:
         """Returns the proxy settings that the annotations of a pod or a namespace ask for."""

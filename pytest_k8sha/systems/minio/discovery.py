@@ -8,6 +8,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.flags import command_line
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.extension import (
     Inconclusive,
@@ -38,7 +39,7 @@ _ADDRESS = re.compile(
 def server_container(pod_spec: Object) -> Object | None:
     """Returns the container that runs ``minio server``: by its command, or by its image if that starts the server."""
     for container in pod_spec["containers"]:
-        arguments = [*(container.get("command") or []), *(container.get("args") or [])]
+        arguments = command_line(container)
         name_and_tag = container.get("image", "").rpartition("/")[2]
         is_minio_image = re.split(r"[:@]", name_and_tag)[0] == "minio"
         image_starts_server = is_minio_image and (not arguments or "server" in arguments)
@@ -52,9 +53,7 @@ def api_port(container: Object) -> int:
     variables = [
         f"{variable['name']}={variable.get('value')}" for variable in container.get("env") or []
     ]
-    match = _ADDRESS.search(
-        " ".join([*(container.get("command") or []), *(container.get("args") or []), *variables])
-    )
+    match = _ADDRESS.search(" ".join([*command_line(container), *variables]))
     return int(match[1] or match[2]) if match else DEFAULT_PORT
 
 

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from difflib import get_close_matches
 
 from pytest_k8sha.core import yaml_io
+from pytest_k8sha.core.kubernetes.flags import boolean_flag, flag_value
 from pytest_k8sha.extension import (
     Container,
     FieldPath,
@@ -57,22 +58,13 @@ def webhooks_of(deployment: Object, scope: Scope) -> list[Container]:
     return webhooks
 
 
-def _flag(container: Container, *names: str) -> str | None:
-    """Returns the value of a flag, the next argument if it has none, and None if the flag is not given."""
-    for argument, following in zip(container.argv, [*container.argv[1:], ""], strict=True):
-        name, equals, value = argument.partition("=")
-        if name in names:
-            return value if equals else following
-    return None
-
-
 def _is_on(container: Container, *names: str) -> bool:
     """Whether one of the boolean flags is given, and is not set to false."""
-    return any(_flag(container, name) not in {None, "false"} for name in names)
+    return any(boolean_flag(container.argv, name) for name in names)
 
 
 def config_path(container: Container) -> str | None:
-    return _flag(container, "--config", "-c")
+    return flag_value(container.argv, "--config", "-c")
 
 
 def config_file(container: Container) -> File | None:
@@ -83,7 +75,7 @@ def config_file(container: Container) -> File | None:
 def container_mistakes(container: Container) -> Iterator[Finding]:
     """Yields what a webhook container lets through, by its flags and its configuration."""
     at = container.location / ("args" if container.spec.get("args") else "command")
-    if _flag(container, "--validate") == "false":
+    if boolean_flag(container.argv, "--validate") is False:
         message = "with --validate=false, Polaris denies nothing"
         remedy = "first correct what polaris audit reports, then remove it"
         yield POLICY_GAP.failed("not-validating", at, message, remedy)

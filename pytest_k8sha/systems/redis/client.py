@@ -7,6 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.kubernetes.flags import command_line
 from pytest_k8sha.disaster_recovery.databases.client_session import ClientSession
 from pytest_k8sha.extension import Inconclusive, K8shaError, SqlRefused
 
@@ -101,7 +102,7 @@ class Client(ClientSession):
 def password_sources(container: Object) -> tuple[str, str]:
     """Returns the variable that a container's command passes as ``--requirepass``, and the configuration files that may
     hold the password. The files that the command names come first. A script may start the server with any other."""
-    command = " ".join([*(container.get("command") or []), *(container.get("args") or [])])
+    command = " ".join(command_line(container))
     variables = re.findall(r"""--requirepass ["']?\$[({]?([A-Za-z_]\w*)""", command)
 
     files = re.findall(r"""(?:redis|valkey)-(?:server|sentinel) +["']?([\w./][\w./-]*)""", command)

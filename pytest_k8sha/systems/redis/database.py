@@ -11,6 +11,7 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.flags import command_line
 from pytest_k8sha.disaster_recovery.backup.databases.restorable import RestorableDatabase
 from pytest_k8sha.disaster_recovery.databases.operators import primary_of
 from pytest_k8sha.disaster_recovery.databases.pod_database import STATEMENT_TIMEOUT
@@ -217,7 +218,7 @@ def _is_silent_sentinel(container: Object, status: Status | None) -> bool:
     if status is not None:
         return False
 
-    argv = [*(container.get("command") or []), *(container.get("args") or [])]
+    argv = command_line(container)
     command = " ".join(argv).replace(" -c ", "\n")  # the script of `sh -c` starts a line
     # Matches "exec /usr/bin/redis-server /etc/sentinel.conf --sentinel", and captures "server" and the arguments.
     starts = re.findall(

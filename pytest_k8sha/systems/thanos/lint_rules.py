@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import durations
+from pytest_k8sha.core.kubernetes.flags import flag_value
 from pytest_k8sha.extension import FieldPath, Image, LintRules, Rule, lint_rule, value_at
 from pytest_k8sha.rules.lint.containers import settings
 from pytest_k8sha.systems.prometheus.mistakes import OTHER_CLUSTER
@@ -236,7 +237,8 @@ def _stores_copies(receive: Container, flags: list[Setting]) -> bool:
     arguments: list[str] = []
     for pod in receive.pod.scope.pods:
         arguments.extend(" ".join(container.argv) for container in pod.containers)
-    return bool(re.search(r"--receive\.replication-factor[= ][2-9]", " ".join(arguments)))
+    factor = flag_value(" ".join(arguments).split(), "--receive.replication-factor")
+    return bool(re.match("[2-9]", factor or ""))
 
 
 def _seconds(period: str) -> float:

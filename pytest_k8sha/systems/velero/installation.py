@@ -7,6 +7,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.flags import boolean_flag, command_line, parse_flags
 from pytest_k8sha.extension import labels_of, name_of, owner_of, value_at
 from pytest_k8sha.rules.workloads.pod_specs.containers import image_tag
 from pytest_k8sha.rules.workloads.state import program_of
@@ -52,28 +53,26 @@ class Installation:
             return None
         return (int(version[1]), int(version[2])) >= (1, 18)
 
+    @property
+    def _arguments(self) -> list[str] | None:
+        container = self.server and _server_container(self.server)
+        return command_line(container) if container else None
+
     def flag(self, name: str) -> str | None:
         """Returns the value of a flag of the server: empty if it is not set, and None if the server is unknown."""
-        container = self.server and _server_container(self.server)
-        if not container:
+        if self._arguments is None:
             return None
 
-        words = [*(container.get("command") or []), *(container.get("args") or [])]
-        values = []
-        for word, following in zip(words, [*words[1:], "--"], strict=False):
-            flag, equals, value = word.partition("=")
-            if flag != f"--{name}":
-                continue
-            if equals:
-                values.append(value)
-            else:
-                values.append("true" if following.startswith("-") else following)
-        return ",".join(values)
+        flags = [flag for flag in parse_flags(self._arguments) if flag.name == f"--{name}"]
+        if not flags:
+            return ""
+        return flags[-1].value if flags[-1].has_equals_sign else flags[-1].value or "true"
 
     def is_enabled(self, name: str) -> bool | None:
         """Returns a boolean flag of the server; None if the server is unknown."""
-        value = self.flag(name)
-        return None if value is None else value.lower() not in {"", "false", "f", "0"}
+        if self._arguments is None:
+            return None
+        return bool(boolean_flag(self._arguments, f"--{name}"))
 
     @cached_property
     def default_location(self) -> str:

@@ -10,6 +10,7 @@ from pytest_k8sha.clusters.providers.local.commands import APISERVER, CONTROLLER
 from pytest_k8sha.clusters.providers.local.control import Control
 from pytest_k8sha.clusters.providers.local.nodes import Nodes
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.kubernetes.flags import parse_flags
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
@@ -77,8 +78,5 @@ def _programs(state: ClusterState) -> list[dict[str, Any]]:
 
 
 def _flags(program: dict[str, Any]) -> dict[str, str]:
-    flags = {}
-    for argument in program.get("argv", [])[1:]:
-        name, _, value = argument.removeprefix("--").partition("=")
-        flags[name] = value
-    return flags
+    arguments = program.get("argv", [])[1:]
+    return {flag.name.removeprefix("--"): flag.value for flag in parse_flags(arguments)}

@@ -24,6 +24,8 @@ _SLEEP = re.compile(r"(/usr)?(/bin/)?sleep( \d{1,5}s?| infinity)?")
 _PUBLIC_FLAG = re.compile(
     r"--((en|dis)able-admission-plugins|authorization-mode|feature-gates|features|runtime-config|nodes)"
 )
+# Flags of the API server that keep their list of plugins also if it is the next argument.
+_PLUGIN_LIST = re.compile(r"--((en|dis)able-admission-plugins|authorization-mode) [A-Za-z,]+")
 # Annotations whose value is kept if it matches `_WORDS`, is no URL, and the key is not sensitive.
 _PUBLIC_ANNOTATION = re.compile(
     r"([^/]+\.)?(kubernetes\.io|k8s\.io|x-k8s\.io|k8sha\.dev)/.*"
@@ -63,7 +65,9 @@ def command_line(arguments: list[str], *, has_program: bool) -> list[str]:
     for index, argument in enumerate(arguments):
         previous = arguments[index - 1] if index else ""
         flag, equals, value = argument.partition("=")
-        if _FLAG.fullmatch(previous) and is_credential(previous):
+        if _PLUGIN_LIST.fullmatch(f"{previous} {argument}"):
+            result.append(argument)
+        elif _FLAG.fullmatch(previous) and is_credential(previous):
             result.append(placeholder(argument))
         elif _FLAG.fullmatch(flag):
             keep = _PUBLIC_FLAG.fullmatch(flag) or (

@@ -9,6 +9,7 @@ from functools import cached_property
 from posixpath import normpath
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.kubernetes.flags import command_line
 from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
 from pytest_k8sha.rules.lint.containers import shell
 from pytest_k8sha.rules.lint.containers.shell import SHELLS
@@ -321,7 +322,7 @@ class Container:
         self.env: dict[str, Object] = {
             variable["name"]: variable for variable in self.spec.get("env") or []
         }
-        self.argv: list[str] = [*(self.spec.get("command") or []), *(self.spec.get("args") or [])]
+        self.argv: list[str] = command_line(self.spec)
         name = self.image.partition("@")[0]
         self.tag: str = name.rpartition("/")[2].partition(":")[2]
         self.repository = _DOCKER_HUB.sub("", name.removesuffix(f":{self.tag}"), count=1)

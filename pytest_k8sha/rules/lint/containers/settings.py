@@ -7,6 +7,8 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.flags import parse_flags
+
 if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.containers.pods import Container, File
     from pytest_k8sha.rules.lint.engine.finding import FieldPath
@@ -31,13 +33,13 @@ class Setting:
 def flags(container: Container) -> Iterator[Setting]:
     """Yields the flags in the forms ``--a=b``, ``--a b``, ``-a b`` and ``-c a=b``."""
     arguments = container.command_line
-    for (argument, at), (following, _) in zip(
-        arguments, [*arguments[1:], ("-", None)], strict=False
-    ):
-        if argument.startswith("-"):
-            text = following if argument == "-c" and "=" in following else argument.lstrip("-")
-            name, equals, value = text.partition("=")
-            yield Setting(name, value if equals or following.startswith("-") else following, at)
+    for flag in parse_flags([argument for argument, _ in arguments]):
+        _, at = arguments[flag.position]
+        if flag.name == "-c" and not flag.has_equals_sign and "=" in flag.value:
+            name, _, value = flag.value.partition("=")
+            yield Setting(name, value, at)
+        else:
+            yield Setting(flag.name.lstrip("-"), flag.value, at)
 
 
 def setting(

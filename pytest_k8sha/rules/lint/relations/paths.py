@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from functools import cache
 from typing import Any, NamedTuple
 
+from pytest_k8sha.core.kubernetes.flags import parse_flags
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 
 _STEP = re.compile(r"\[[^\]]*\]|'[^']*'|[^.\[']+")
@@ -96,13 +97,13 @@ def _children(parent: _Match, step: str) -> list[_Match]:
 
 
 def _flag_values(arguments: list[_Match], flag: str) -> list[_Match]:
-    """Returns the value of each argument of the form ``--flag=value``."""
+    """Returns the last value of a flag, which is the one that counts, at the argument with its name."""
     values: list[_Match] = []
-    for argument, location, _ in arguments:
-        name, _, value = str(argument).partition("=")
-        if name == flag:
-            values.append((value, location, {}))
-    return values
+    for given in parse_flags([str(argument) for argument, _, _ in arguments]):
+        if given.name == flag:
+            _, location, _ = arguments[given.position]
+            values.append((given.value, location, {}))
+    return values[-1:]
 
 
 def _holds(item: _Match, condition: str) -> bool:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.add_ons import GracefulShutdown
 from pytest_k8sha.core.finding import Finding, Subject
+from pytest_k8sha.core.kubernetes.flags import command_line
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.rollouts import uses_recreate
 from pytest_k8sha.core.registry import ExtensionPoint
@@ -206,7 +207,7 @@ def _check_container(workload: Workload, container: Object, grace: int) -> Findi
 
 def _shutdown_delay(container: Object) -> float:
     """Returns the seconds for which the program keeps serving after SIGTERM, according to its manifest."""
-    words = [*(container.get("command") or []), *(container.get("args") or [])]
+    words = command_line(container)
     delays = _durations(_delay_pattern(), words)
     if delays:
         return min(delays)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.add_ons import SingletonProgram
+from pytest_k8sha.core.kubernetes.flags import command_line
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.workloads.state import program_of
 
@@ -21,7 +22,7 @@ def runs_in(program: SingletonProgram, container: Object) -> bool:
     """Whether a container runs the program, judging by its image and its subcommand."""
     from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
 
-    arguments = [*(container.get("command") or ()), *(container.get("args") or ())]
+    arguments = command_line(container)
     # On a copy the subcommand is redacted, and advice to add a replica could corrupt data.
     may_match = (
         argument == program.subcommand or PLACEHOLDER.fullmatch(str(argument))

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, RequestError, WaitTimeout
 from pytest_k8sha.core.finding import Subject
+from pytest_k8sha.core.kubernetes.flags import boolean_flag, command_line
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.faults.chaos.engines.control_plane import DONE, MembersEngine
@@ -157,28 +158,17 @@ def judge_flags(judge: Judge, pods: Iterable[Mapping[str, Any]]) -> None:
     for pod in pods:
         labels = pod["metadata"].get("labels") or {}
         component = node_roles.component_of(pod) or labels.get("component")
-        value = _leader_elect_value(pod)
-        if component in control_plane.LEADERS and value in {"false", "f", "0"}:
+        arguments = [
+            word for container in pod["spec"]["containers"] for word in command_line(container)
+        ]
+        is_disabled = boolean_flag(arguments, "--leader-elect") is False
+        if component in control_plane.LEADERS and is_disabled:
             judge.failed(
                 ObjectRef("Pod", pod["metadata"]["name"], "kube-system"),
-                seen=f"it runs with --leader-elect={value}, so it is active even if another {component} leads",
+                seen=f"it runs with --leader-elect=false, so it is active even if another {component} leads",
                 remedy=f"start {component} with --leader-elect=true on each member",
                 code="leader-election-disabled",
             )
-
-
-def _leader_elect_value(pod: Mapping[str, Any]) -> str:
-    """Returns the value of the last ``--leader-elect`` flag, which is the one that counts."""
-    arguments: list[str] = []
-    for container in pod["spec"]["containers"]:
-        arguments += container.get("command") or []
-        arguments += container.get("args") or []
-
-    for argument in reversed(arguments):
-        flag, _, value = argument.partition("=")
-        if flag == "--leader-elect":
-            return str(value.lower())
-    return ""
 
 
 def _holder(lease: Mapping[str, Any] | None) -> str:
