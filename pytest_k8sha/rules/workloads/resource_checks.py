@@ -284,6 +284,9 @@ def resource_check(
         for name in ("__module__", "__name__", "__qualname__", "__doc__"):
             setattr(run, name, getattr(function, name))
 
+        # pytest reports this as the location of the test.
+        vars(run)["place_as"] = function
+
         if on_manifests:
             setattr(run, ATTRIBUTE, replace(resource_rule, problems=on_manifests))
         elif not needs_status:
