@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from pytest_k8sha.core.kubernetes.image_names import split_image
+from pytest_k8sha.core.kubernetes.versions import minor_of
+
 
 def denying(cluster: Any, namespace: str, direction: str) -> list[str]:
     """The names of the default-deny NetworkPolicies of a namespace for one direction."""
@@ -63,3 +66,19 @@ def is_recreated(workload: Any) -> bool:
     from pytest_k8sha.core.kubernetes.rollouts import uses_recreate
 
     return uses_recreate(workload.spec)
+
+
+def repository(image: str) -> str:
+    """Returns an image name without its tag and digest."""
+    return split_image(image).repository
+
+
+def image_tag(image: str) -> str:
+    """Returns the digest of an image, or else its tag; empty if it has neither."""
+    name = split_image(image)
+    return name.digest or name.tag
+
+
+def minor(version: str) -> int:
+    """Returns 36 for ``v1.36.3``, and 0 for an invalid version."""
+    return minor_of(version) or 0

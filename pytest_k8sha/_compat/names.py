@@ -120,6 +120,7 @@ NAMES = {
     "cli.checks.run_outcome": {"LOOKED_AT": "MAX_EARLIER_RECORDS", "Outcome": "RunOutcome"},
     "cli.audits.verify": {"PROBLEMS": "MAX_PROBLEMS"},
     "disaster_recovery.multicluster.cluster_status": {
+        "minor": "_compat.functions:minor",
         "Object": "core.kubernetes.objects:Object",
         "ASKED": "LATENCY_SAMPLES",
         "Sight": "ClusterStatus",
@@ -149,6 +150,7 @@ NAMES = {
     "clusters.capabilities": {"PATIENCE": "RETRY_TIMEOUT"},
     "clusters.verbs.port_forward": {"PATIENCE": "CONNECT_TIMEOUT"},
     "clusters.verbs.conditions": {"is_outdated": "core.kubernetes.conditions:is_outdated"},
+    "clusters.verbs.images": {"repository": "_compat.functions:repository"},
     "clusters.verbs.pods": {
         "condition": "core.kubernetes.conditions:condition",
         "is_ready": "core.kubernetes.pod_status:is_serving",
@@ -203,6 +205,7 @@ NAMES = {
     "disaster_recovery.failover.tcp_forwarder": {"Wires": "TcpForwarder"},
     "clusters.faults": {"Made": "clusters.methods.setup_verbs:T"},
     "clusters.identity": {"SameCluster": "DuplicateCluster", "twins": "duplicates"},
+    "clusters.providers.twin.versions": {"minor": "_compat.functions:minor"},
     "clusters.provisioner": {"Keeper": "ClusterProvisioner"},
     "clusters.cleanup.recover": {
         "ClusterRecreated": "clusters.cleanup.run_recovery:ClusterRecreated",
@@ -1047,7 +1050,7 @@ NAMES = {
         "CILIUM": "systems.cilium.network_addons:GROUP",
         "ISTIO_ROOTS": "systems.istio.network_addons:ROOT_NAMESPACES",
     },
-    "rules.tenancy.pod_variants": {"Breach": "Violation"},
+    "rules.tenancy.pod_variants": {"minor_of": "_compat.functions:minor", "Breach": "Violation"},
     "rules.tenancy.policy_engines": {
         "GATEKEEPER": "systems.gatekeeper.admission_engines:GROUP",
         "KYVERNO": "systems.kyverno.admission_engines:GROUP",
@@ -1068,16 +1071,21 @@ NAMES = {
     "whatif.scenarios": {
         "UNIFORM_POOL_LABELS": "rules.workloads.node_pools.generations:UNIFORM_POOL_LABELS"
     },
-    "whatif.upgrade.plan": {"subject_of": "rules.workloads.objects:display_name"},
+    "whatif.upgrade.plan": {
+        "kubelet_minor": "core.kubernetes.versions:kubelet_minor",
+        "subject_of": "rules.workloads.objects:display_name",
+    },
     "faults.chaos.effects.connectivity": {"Object": "core.kubernetes.objects:Object"},
     "rules.workloads.pod_placement.spread": {
         "COMPARED": "rules.workloads.pod_placement.spread_remedies:COMPARED",
         "wishes": "spread_constraints",
     },
     "rules.workloads.admission.webhooks": {"Object": "core.kubernetes.objects:Object"},
+    "rules.workloads.state": {"program_of": "core.kubernetes.image_names:program_of"},
     "rules.workloads.unmanaged_pods": {"groups": "_compat.functions:unmanaged_groups"},
     "rules.workloads.conflicts": {"LONG_PAUSE": "systems.argo_rollouts.workload_kinds:LONG_PAUSE"},
     "rules.workloads.pod_specs.containers": {
+        "image_tag": "_compat.functions:image_tag",
         "DEFAULT_GRACE": "rules.workloads.pod_specs.container_shutdown:DEFAULT_GRACE",
         "DRAINS": "_compat.system_constants:DRAINS",
         "GATEKEEPER_DELAY": "systems.gatekeeper:GATEKEEPER_DELAY",
@@ -1184,5 +1192,6 @@ NAMES = {
         "INJECTED_IMAGE": "systems.istio:INJECTED_IMAGE",
         "MESH_PROXIES": "_compat.system_constants:MESH_PROXIES",
     },
+    "whatif.upgrade.versions": {"minor_of": "core.kubernetes.versions:minor_of"},
 }
 """By current module: each earlier name, and the current ``NAME`` or ``MODULE:NAME``."""

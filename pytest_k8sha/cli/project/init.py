@@ -16,6 +16,7 @@ from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.project import init_package
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError, UsageError
+from pytest_k8sha.core.kubernetes.image_names import split_image
 from pytest_k8sha.core.settings import bundled
 
 if TYPE_CHECKING:
@@ -222,7 +223,7 @@ def _first_test(
         raise UsageError("there is no workload that a test could wait for", value=_joined(applied))
 
     folders = repository.builds(objects)
-    tags = {image: f"{_name(image.rpartition('/')[2])}:dev" for image in folders}
+    tags = {image: f"{_name(split_image(image).base_name)}:dev" for image in folders}
     notes = [
         f"the test builds {image} from {path / 'Dockerfile'}" for image, path in folders.items()
     ]

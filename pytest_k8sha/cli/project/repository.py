@@ -14,6 +14,7 @@ from pytest_k8sha.clusters.verbs import images
 from pytest_k8sha.clusters.verbs.sources import CHART, KUSTOMIZATIONS, read
 from pytest_k8sha.core import limits
 from pytest_k8sha.core.errors import FileProblem, FileProblems, UsageError
+from pytest_k8sha.core.kubernetes.image_names import split_image
 from pytest_k8sha.core.kubernetes.objects import Object, group_of
 from pytest_k8sha.core.model import ObjectRef
 
@@ -109,8 +110,8 @@ class Repository:
         # Each image without its tag, and the last part of its path.
         short_names = {}
         for image in images.named_in(objects):
-            name = images.repository(image)
-            short_names[name] = name.rpartition("/")[2]
+            parts = split_image(image)
+            short_names[parts.repository] = parts.base_name
 
         own_names = {container.get("name") for container in _containers(objects)}
         own_names |= {workload["metadata"]["name"] for workload in workloads(objects)}
@@ -130,7 +131,7 @@ class Repository:
         for container in _containers(objects):
             if container.get("imagePullPolicy") == "Always":
                 always.add(container["image"])
-        return sorted(image for image in always if images.repository(image) in built)
+        return sorted(image for image in always if split_image(image).repository in built)
 
 
 def is_searched(folder_name: str) -> bool:

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.image_names import split_image
 from pytest_k8sha.core.kubernetes.objects import annotations_of, is_being_deleted
 from pytest_k8sha.core.kubernetes.pod_status import container_statuses, is_serving, is_terminated
 from pytest_k8sha.core.kubernetes.rollouts import max_unavailable, replica_counts, uses_recreate
@@ -271,21 +272,12 @@ def _image_remedy(spec: Mapping[str, Any]) -> str:
         f"the registry is asked for {image} although the node may have it; "
         "set imagePullPolicy: IfNotPresent"
     )
-    if _has_tag_latest(image):
+    if split_image(image).is_latest:
         return (
             f"its imagePullPolicy is Always, the default of the tag latest: {advice}, "
             "or give the image another tag"
         )
     return f"its imagePullPolicy is Always: {advice}"
-
-
-def _has_tag_latest(image: str) -> bool:
-    """Whether an image without a digest has the tag ``latest``, or no tag, which means the same."""
-    if "@" in image:
-        return False
-
-    last_part = image.rpartition("/")[2]  # an earlier colon belongs to the registry's port
-    return last_part.endswith(":latest") or ":" not in last_part
 
 
 def _unschedulable(

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.kubernetes.image_names import image_of
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
 
@@ -35,13 +36,6 @@ def named_in(manifests: Iterable[Mapping[str, Any]]) -> list[str]:
     )
 
 
-def repository(image: str) -> str:
-    """Returns an image name without its tag and digest."""
-    path = image.partition("@")[0]
-    head, slash, last = path.rpartition("/")
-    return f"{head}{slash}{last.partition(':')[0]}"
-
-
 def replaced(
     manifests: Iterable[Mapping[str, Any]], images: Mapping[str, str]
 ) -> list[dict[str, Any]]:
@@ -54,7 +48,7 @@ def replaced(
     for manifest in listed:
         for container in containers(manifest.get("spec")):
             name = next(
-                (n for n in (container["image"], repository(container["image"])) if n in images),
+                (n for n in (container["image"], image_of(container).repository) if n in images),
                 None,
             )
             if name is not None:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 
+from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
 
 # An image tag cannot contain "+", and has "_" in its place.
@@ -22,3 +23,18 @@ def minor_of(version: str) -> int | None:
 def kubelet_minor(node: Object) -> int | None:
     """Returns the minor version of a node's kubelet; None if it reports none."""
     return minor_of(value_at(node, "status.nodeInfo.kubeletVersion") or "")
+
+
+def pod_security_minor(label: str) -> int | None:
+    """Returns the version to which a Pod Security label such as ``v1.33`` is pinned; None for any other value."""
+    return minor_of(label) if re.fullmatch(r"v1\.[0-9]+", label) else None
+
+
+def server_minor(git_version: str) -> int:
+    """Returns the minor version of an API server. Raises `Inconclusive` if it is unknown."""
+    minor = minor_of(git_version)
+    if minor is None:
+        raise Inconclusive(
+            f"the API server reports {git_version!r}, which is not a Kubernetes version"
+        )
+    return minor

@@ -19,6 +19,7 @@ from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.core.errors import K8shaError, RequestError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.flags import command_line
+from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
@@ -253,9 +254,7 @@ def _is_candidate(engine: Engine, container: Object, *, has_claim: bool) -> bool
 
 
 def _has_server_image(engine: Engine, container: Object) -> bool:
-    # The name alone: "postgres" for docker.io/library/postgres:17.
-    image = re.split("[:@]", container.get("image", "").rpartition("/")[2])[0]
-    return bool(re.fullmatch(engine.images, image))
+    return bool(re.fullmatch(engine.images, program_of(container)))
 
 
 def _processes(server: Server) -> frozenset[str]:

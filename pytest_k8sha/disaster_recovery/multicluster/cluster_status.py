@@ -6,7 +6,6 @@ A part that cannot be read is recorded in ``unread``, and the others are still r
 
 from __future__ import annotations
 
-import re
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import suppress
@@ -31,6 +30,7 @@ from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
+from pytest_k8sha.core.kubernetes.versions import minor_of
 from pytest_k8sha.disaster_recovery.multicluster import VERBS
 from pytest_k8sha.faults.probes.clients import tls_handshake
 from pytest_k8sha.faults.probes.cluster_health.control_plane import age, parse_health
@@ -143,18 +143,18 @@ class ClusterStatus:
     @property
     def speaks(self) -> int:
         """The minor number of the version whose API is served, such as 36; 0 if it is unknown."""
-        return minor(self.spoken)
+        return minor_of(self.spoken) or 0
 
     @property
     def misfits(self) -> dict[str, int]:
         """The number of kubelets of each unsupported version: newer than the API server, or more than `KUBELET_SKEW`
         minor versions older."""
-        server = minor(self.version)
-        versions = sorted(filter(minor, self.kubelets)) if server else []
+        server = minor_of(self.version) or 0
+        versions = sorted(filter(minor_of, self.kubelets)) if server else []
         return {
             name: self.kubelets[name]
             for name in versions
-            if not 0 <= server - minor(name) <= KUBELET_SKEW
+            if not 0 <= server - (minor_of(name) or 0) <= KUBELET_SKEW
         }
 
     @property
@@ -163,12 +163,6 @@ class ClusterStatus:
 
     def as_dict(self) -> dict[str, Any]:
         return {**vars(self), "delay": self.delay}
-
-
-def minor(version: str) -> int:
-    """Returns 36 for ``v1.36.3``, and 0 for an invalid version."""
-    match = re.match(r"v?\d+\.(\d+)", version)
-    return int(match[1]) if match else 0
 
 
 def look(

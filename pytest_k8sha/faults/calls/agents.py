@@ -12,6 +12,7 @@ from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.clusters.kube.streaming.exec_session import CommandEnded, ExecSession
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, RequestError
 from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.image_names import full_name
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_status import container_statuses
 from pytest_k8sha.core.model import nonce
@@ -101,7 +102,7 @@ class Agents:
         images = value_at(node, "status.images") or []
 
         # A node reports each image with its registry.
-        spellings = {prefix + self._image for prefix in ("", "docker.io/", "docker.io/library/")}
+        spellings = {self._image, full_name(self._image)}
         return any(spellings.intersection(image.get("names") or []) for image in images)
 
     def _upload_source(self) -> None:

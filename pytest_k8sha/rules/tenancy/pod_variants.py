@@ -288,13 +288,3 @@ def variants(
                 fields = {"restartPolicy": "Always"} if position == SIDECAR else {}
                 compliant["spec"]["initContainers"] = [container(tenant, "first", **fields)]
             yield Variant(breach, position, compliant, breach.into(compliant, _tested_container))
-
-
-def minor_of(version: str) -> int:
-    """Returns 36 for ``v1.36.3``, and 0 for an unknown format."""
-    parts = version.split(".")
-    if len(parts) < 2:
-        return 0
-
-    digits = "".join(character for character in parts[1] if character.isdigit())
-    return int(digits or 0)

@@ -11,6 +11,7 @@ from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes import limit_ranges
 from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.kubernetes.objects import Object, labels_of, value_at
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
@@ -25,7 +26,6 @@ from pytest_k8sha.rules.workloads.state import (
     is_database,
     is_monitoring_port,
     may_keep_data,
-    program_of,
 )
 from pytest_k8sha.rules.workloads.workload import Workload, long_running, ports_of, role_of
 

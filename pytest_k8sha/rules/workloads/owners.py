@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.image_names import image_of
 from pytest_k8sha.core.kubernetes.objects import (
     Object,
     annotations_of,
@@ -285,8 +286,7 @@ def _identity(workload: Workload) -> _Identity | None:
         return None
 
     # Without the tag or digest, which differs during an update.
-    images = [str(container.get("image")) for container in workload.default_containers]
-    repositories = [re.sub(r"[:@][^/]*$", "", image) for image in images]
+    repositories = [image_of(container).repository for container in workload.default_containers]
     function = [(key, value) for key, value in workload.labels.items() if _FUNCTION.search(key)]
     return _Identity(
         namespace=workload.namespace,

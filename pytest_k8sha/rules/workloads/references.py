@@ -8,6 +8,7 @@ from itertools import islice
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.kubernetes.selectors import text
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import remedies, unmanaged_pods
@@ -24,7 +25,7 @@ from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.rules.workloads.scaling import scale_to_zero, shared_claims
 from pytest_k8sha.rules.workloads.scaling.autoscalers import WARM_UP, autoscalers
 from pytest_k8sha.rules.workloads.scheduler.topology import Topology
-from pytest_k8sha.rules.workloads.state import is_database, program_of
+from pytest_k8sha.rules.workloads.state import is_database
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object

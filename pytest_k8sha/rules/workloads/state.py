@@ -6,6 +6,8 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.kubernetes.image_names import program_of
+
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.workloads.workload import Workload
@@ -62,13 +64,6 @@ def is_monitoring_port(port: Mapping[str, Any]) -> bool:
 def is_metrics_port(port: Mapping[str, Any]) -> bool:
     """Whether a port is certainly for metrics. `is_monitoring_port` also takes names such as ``healthcare-api``."""
     return "metrics" in str(port.get("name") or port.get("targetPort")).split("-")
-
-
-def program_of(container: Object) -> str:
-    """Returns ``redis`` for the image ``docker.io/library/redis:7``. Mirrors keep this part of the name."""
-    repository, _, _ = str(container.get("image")).partition("@")
-    name_and_tag = repository.rpartition("/")[2]
-    return name_and_tag.partition(":")[0]
 
 
 def is_database(workload: Workload) -> bool:

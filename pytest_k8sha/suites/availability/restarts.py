@@ -19,6 +19,7 @@ from pytest_k8sha.clusters.kube.listing.data_keys import list_keys
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.versions import server_minor
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.catalogue import Cause, check
@@ -94,7 +95,7 @@ class Restarts:
         dry_run = partial(cluster.resource("v1", "Pod").create, dry_run=True)
         return Admission(
             self.lookup,
-            minor=int(version.split(".")[1]),
+            minor=server_minor(version),
             dry_run=dry_run if cluster.ceiling >= Impact.REHEARSE else None,
             is_copy=source is not None,
             relaxed=source.unenforced_policies if source else (),

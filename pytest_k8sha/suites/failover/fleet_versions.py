@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.identity import ClusterSubject
-from pytest_k8sha.disaster_recovery.multicluster.cluster_status import NODES, minor
+from pytest_k8sha.core.kubernetes.versions import minor_of
+from pytest_k8sha.disaster_recovery.multicluster.cluster_status import NODES
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.suites.failover.fleet import (
     FLEET_CONTROLS,
@@ -85,7 +86,7 @@ def fitting(judge: Judge, fleet_state: Overview) -> None:
             f"{number} kubelets of {kubelet}" for kubelet, number in status.misfits.items()
         )
         versions_known = (
-            minor(status.version) and status.kubelets and all(map(minor, status.kubelets))
+            minor_of(status.version) and status.kubelets and all(map(minor_of, status.kubelets))
         )
         if not versions_known and not status.misfits:
             judge.inconclusive(

@@ -6,6 +6,7 @@ from typing import Any
 
 from pytest_k8sha.core.kubernetes.quantity import scaled
 from pytest_k8sha.core.kubernetes.selectors import required_labels
+from pytest_k8sha.core.kubernetes.versions import minor_of
 from pytest_k8sha.extension import (
     Finding,
     LintRules,
@@ -55,12 +56,6 @@ def _argument(control_plane: Object, name: str) -> str:
     if not isinstance(arguments, dict):
         arguments = {entry["name"]: entry.get("value") for entry in arguments}
     return str(arguments.get(name) or "")
-
-
-def _minor(version: str | None) -> int:
-    """Returns 31 for ``v1.31.2``; 0 for anything that is not a version."""
-    match = re.match(r"v?1\.(\d+)\.", version or "")
-    return int(match[1]) if match else 0
 
 
 def _lasting_remedy(obj: Object, remedy: str) -> str:
@@ -224,7 +219,9 @@ def _workers(workers: Object, scope: Scope) -> Iterator[Finding]:
     reference = value_at(_siblings(workers, scope, CLUSTER).get(name), "spec.controlPlaneRef.name")
     version = value_at(_siblings(workers, scope, CONTROL_PLANE).get(reference), "spec.version")
     path = "spec.template.spec.version"
-    if 0 < _minor(version) < _minor(value_at(workers, path)):
+    control_plane_minor = minor_of(version or "")
+    workers_minor = minor_of(value_at(workers, path) or "")
+    if control_plane_minor and workers_minor and workers_minor > control_plane_minor:
         message = f"its machines are newer than the control plane, which has {version}, so none is created"
         yield FRAGILE.failed(
             "version-skew", at(workers, path), message, "upgrade the control plane first"

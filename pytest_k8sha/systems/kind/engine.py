@@ -15,10 +15,10 @@ from typing import Any
 
 from pytest_k8sha.core import clock, commands, wait
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable
+from pytest_k8sha.core.kubernetes.image_names import full_name
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.extension import EnvironmentFailure, K8shaError
 from pytest_k8sha.systems.kind import frozen_cgroups
-from pytest_k8sha.systems.kind.image_names import full_name
 
 ENGINES = ("docker", "podman", "nerdctl")
 """In the order in which kind itself prefers them."""

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands
+from pytest_k8sha.core.kubernetes.image_names import full_name
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.extension import K8shaError, NotEvaluated, UsageError
-from pytest_k8sha.systems.kind.image_names import full_name
 
 if TYPE_CHECKING:
     from pytest_k8sha.systems.kind.command import Kind

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.verbs.images import repository
+from pytest_k8sha.core.kubernetes.image_names import split_image
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.extension import EnvironmentFailure, name_of
 from pytest_k8sha.systems.kind.node_processes import NodeProcesses
@@ -51,7 +51,7 @@ class NodeFiles:
         running = [node.name for node in self._engine.nodes(self._cluster) if node.running]
         for node in running:
             for image in sorted(self._images.on(node)):
-                if repository(image).endswith("/pause"):
+                if split_image(image).base_name == "pause":
                     return image
         raise EnvironmentFailure(f"no node of the kind cluster {self._cluster} has a pause image")
 

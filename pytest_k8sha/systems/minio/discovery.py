@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.flags import command_line
+from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.extension import (
     Inconclusive,
@@ -40,8 +41,7 @@ def server_container(pod_spec: Object) -> Object | None:
     """Returns the container that runs ``minio server``: by its command, or by its image if that starts the server."""
     for container in pod_spec["containers"]:
         arguments = command_line(container)
-        name_and_tag = container.get("image", "").rpartition("/")[2]
-        is_minio_image = re.split(r"[:@]", name_and_tag)[0] == "minio"
+        is_minio_image = program_of(container) == "minio"
         image_starts_server = is_minio_image and (not arguments or "server" in arguments)
         if _SERVER_COMMAND.search(" ".join(arguments)) or image_starts_server:
             return dict(container)

@@ -6,6 +6,7 @@ from difflib import get_close_matches
 
 from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.kubernetes.flags import boolean_flag, flag_value
+from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.extension import (
     Container,
     FieldPath,
@@ -52,8 +53,7 @@ def webhooks_of(deployment: Object, scope: Scope) -> list[Container]:
         if pod.owner is not deployment:
             continue
         for container in pod.containers:
-            image = container.repository.rpartition("/")[2]
-            if image == "polaris" and "webhook" in container.argv:
+            if program_of(container.spec) == "polaris" and "webhook" in container.argv:
                 webhooks.append(container)
     return webhooks
 

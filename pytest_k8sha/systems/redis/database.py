@@ -12,6 +12,7 @@ from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.flags import command_line
+from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.disaster_recovery.backup.databases.restorable import RestorableDatabase
 from pytest_k8sha.disaster_recovery.databases.operators import primary_of
 from pytest_k8sha.disaster_recovery.databases.pod_database import STATEMENT_TIMEOUT
@@ -225,7 +226,7 @@ def _is_silent_sentinel(container: Object, status: Status | None) -> bool:
         r"(?m)(?:^|exec |;|&&) *(?:\S*/)?(?:redis|valkey)-(sentinel|server)(?!\S)(.*)", command
     )
     if not starts:
-        return bool(re.search("-sentinel([:@]|$)", container.get("image", "")))
+        return program_of(container).endswith("-sentinel")
     return all(program == "sentinel" or "--sentinel" in arguments for program, arguments in starts)
 
 

@@ -8,9 +8,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.flags import boolean_flag, command_line, parse_flags
+from pytest_k8sha.core.kubernetes.image_names import image_of, program_of
 from pytest_k8sha.extension import labels_of, name_of, owner_of, value_at
-from pytest_k8sha.rules.workloads.pod_specs.containers import image_tag
-from pytest_k8sha.rules.workloads.state import program_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
@@ -47,8 +46,7 @@ class Installation:
         if not container:
             return None
 
-        without_digest = container.get("image", "").partition("@")[0]
-        version = re.match(r"v?(\d+)\.(\d+)", image_tag(without_digest))
+        version = re.match(r"v?(\d+)\.(\d+)", image_of(container).tag)
         if not version:
             return None
         return (int(version[1]), int(version[2])) >= (1, 18)

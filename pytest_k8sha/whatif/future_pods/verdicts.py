@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.objects import labels_of
+from pytest_k8sha.core.kubernetes.versions import server_minor
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.workloads.cluster_nodes.new_nodes import NewNodes
 from pytest_k8sha.rules.workloads.restarts import pod_security
@@ -112,7 +113,7 @@ class Verdicts:
         """Whether the source has admitted such a pod against Pod Security. A copy lacks its exemptions."""
         namespace = self._source.find("namespaces", pod.namespace)
         level = labels_of(namespace).get(ENFORCE, "privileged")
-        minor = int(self._source.snapshot.version.split(".")[1])
+        minor = server_minor(self._source.snapshot.version)
         return bool(pod.sample and pod_security.violations(pod.pod, level, minor))
 
     def _unknown_mutation(self, start: Start) -> str:

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.objects import annotations_of, group_of, value_at
+from pytest_k8sha.core.kubernetes.versions import minor_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.whatif.upgrade import removed_apis
-from pytest_k8sha.whatif.upgrade.versions import minor_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object

@@ -11,11 +11,12 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.versions import kubelet_minor
 from pytest_k8sha.rules.workloads.cluster_nodes import node_roles
 from pytest_k8sha.rules.workloads.node_pools.generations import UNIFORM_POOL_LABELS
 from pytest_k8sha.rules.workloads.objects import display_name
 from pytest_k8sha.whatif.upgrade import manual_labels, node_selectors
-from pytest_k8sha.whatif.upgrade.plan import STORAGE, WORKLOADS, Upgrade, kubelet_minor
+from pytest_k8sha.whatif.upgrade.plan import STORAGE, WORKLOADS, Upgrade
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object

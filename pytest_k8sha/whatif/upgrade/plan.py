@@ -12,8 +12,8 @@ from pytest_k8sha.core.kubernetes.conditions import condition
 from pytest_k8sha.core.kubernetes.objects import group_of, value_at
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
+from pytest_k8sha.core.kubernetes.versions import minor_of
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.whatif.upgrade.versions import minor_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
@@ -88,7 +88,3 @@ def _is_finished(obj: Object) -> bool:
         case "ReplicaSet", "apps":
             return bool(controller(obj) and value_at(obj, "spec.replicas") == 0)
     return False
-
-
-def kubelet_minor(node: Object) -> int | None:
-    return minor_of(value_at(node, "status.nodeInfo.kubeletVersion") or "")

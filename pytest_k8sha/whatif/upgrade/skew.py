@@ -2,24 +2,25 @@
 
 from __future__ import annotations
 
-import re
 from collections import defaultdict
 from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.image_names import image_of
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
+from pytest_k8sha.core.kubernetes.versions import kubelet_minor, minor_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.workloads.workload import long_running
-from pytest_k8sha.whatif.upgrade.plan import Upgrade, kubelet_minor
-from pytest_k8sha.whatif.upgrade.versions import minor_of
+
+if TYPE_CHECKING:
+    from pytest_k8sha.whatif.upgrade.plan import Upgrade
 
 _LISTED = 3
 _PROXY = "kube-proxy"
 _CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
-_IMAGE = re.compile(r"(?:.*/)?([^/:@]+?)(?:-amd64|-arm64)?(?::([^/@]+))?(?:@.*)?")
-"""Finds the name and the tag in an image such as ``registry.k8s.io/kube-proxy-amd64:v1.33.4``."""
 
 
 def violations(upgrade: Upgrade) -> Iterator[Finding]:
@@ -84,10 +85,10 @@ def _in_pods(upgrade: Upgrade) -> Iterator[tuple[str, int | None, str]]:
         is_static = "kubernetes.io/config.mirror" in (pod["metadata"].get("annotations") or {})
         possible = {_PROXY, *_CONTROL_PLANE} if is_static else {_PROXY}
         for container in long_running(pod["spec"]):
-            image = _IMAGE.fullmatch(container.get("image", ""))
-            name, tag = image.groups("") if image else ("", "")
+            image = image_of(container)
+            name = image.base_name.removesuffix("-amd64").removesuffix("-arm64")
             for component in possible & {name, container["name"]}:
-                yield component, minor_of(tag), node
+                yield component, minor_of(image.tag), node
 
 
 def _allowed_skew(minor: int) -> int:

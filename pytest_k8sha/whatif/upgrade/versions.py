@@ -1,19 +1,12 @@
-"""Minor versions of Kubernetes. The number 36 stands for 1.36."""
+"""The target version of an upgrade. The number 36 stands for 1.36."""
 
 from __future__ import annotations
 
-import re
-
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.kubernetes.versions import minor_of
 
 NEWEST = 37
 """The last release that the tables of removed APIs, volume types and node labels cover."""
-
-
-def minor_of(version: str) -> int | None:
-    """Returns 33 for ``1.33`` or ``v1.33.4-eks-1``, and None for a text that is no Kubernetes version."""
-    match = re.fullmatch(r"v?1\.([0-9]{1,3})(\.[0-9]+)?([-+_][\w.+-]*)?", version)
-    return int(match[1]) if match else None
 
 
 def parse(text: str) -> int:

@@ -12,6 +12,7 @@ import pytest
 
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.kubernetes.quota_scopes import PodTraits
+from pytest_k8sha.core.kubernetes.versions import minor_of
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.denial import LIMITS, POD_SECURITY, POLICY, QUOTA
 from pytest_k8sha.rules.tenancy import admission_rules, pod_variants
@@ -281,7 +282,7 @@ def test_defaults_of_limit_ranges(plane: ControlPlane, random: Random) -> None:
 
 def test_pod_security(plane: ControlPlane) -> None:
     """Each violation is refused, in each kind of container, at exactly the levels and versions that we say."""
-    newest = pod_variants.minor_of(plane.cluster.capabilities.version)
+    newest = minor_of(plane.cluster.capabilities.version)
     violations = (*pod_variants.BASELINE, *pod_variants.RESTRICTED)
     positions = (pod_variants.CONTAINER, pod_variants.INIT, pod_variants.SIDECAR)
     label, cases, pods, ours = "pod-security.kubernetes.io/enforce", [], [], []

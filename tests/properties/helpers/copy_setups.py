@@ -9,11 +9,11 @@ from tempfile import mkdtemp
 import yaml
 
 from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.core.kubernetes.versions import minor_of
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.rules.mutants import Change, Mutant
 from pytest_k8sha.rules.workloads.model import ZONE
 from pytest_k8sha.whatif.selection import WhatIf
-from pytest_k8sha.whatif.upgrade import versions
 from tests.integration.helpers import metrics
 from tests.integration.whatif.helpers.source_objects import spread, workload
 from tests.properties.helpers.evaluation import READER, reader
@@ -150,7 +150,7 @@ def _upgrade():
 
 
 def _next_version(lab):
-    current = versions.minor_of(lab.cluster.capabilities.version)
+    current = minor_of(lab.cluster.capabilities.version)
     return WhatIf(upgrade=f"1.{current + 1}")
 
 

@@ -18,6 +18,7 @@ from pytest_k8sha.core import commands, text
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.objects import annotations_of, group_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.versions import minor_of
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES
 
 if TYPE_CHECKING:
@@ -117,7 +118,7 @@ def _node_autoscalers(snapshot: ClusterSnapshot) -> set[str]:
 
 def other_version(snapshot: ClusterSnapshot, version: str) -> Iterator[str]:
     """Yields a sentence if the copy's minor version is not that of the source."""
-    if versions.minor(version) != versions.minor(snapshot.version):
+    if minor_of(version) != minor_of(snapshot.version):
         yield f"The copy runs Kubernetes v{version}, and the source runs {snapshot.version}."
 
 

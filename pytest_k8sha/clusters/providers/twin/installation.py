@@ -9,6 +9,7 @@ from pytest_k8sha.clusters.providers.local.components import KUBERNETES
 from pytest_k8sha.clusters.providers.local.programs import Finder
 from pytest_k8sha.clusters.providers.twin import versions
 from pytest_k8sha.core.errors import ProgramUnavailable
+from pytest_k8sha.core.kubernetes.versions import minor_of
 from pytest_k8sha.core.settings import Settings
 
 if TYPE_CHECKING:
@@ -25,7 +26,7 @@ def install(version: str, progress: Progress) -> None:
     """
     settings = Settings.from_environment()
     match = versions.GIT_VERSION.match(version)
-    if match and versions.minor(version) in _MINOR_VERSIONS:
+    if match and minor_of(version) in _MINOR_VERSIONS:
         family = replace(KUBERNETES, oldest=f"1.{match[2]}.0", version=match[1])
         try:
             Finder(settings, family.version, progress=progress, builds=False).ensure(family)

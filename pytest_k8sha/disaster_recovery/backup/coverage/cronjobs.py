@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.dependencies.declared import declared_map
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.disaster_recovery.backup.coverage.claims import Content, claim_volumes
 from pytest_k8sha.disaster_recovery.backup.coverage.recency import Recency, recency
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import BackupTool, Coverage, State
-from pytest_k8sha.rules.workloads.state import program_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.kubernetes import limit_ranges, quantity
+from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.rules.lint.containers.settings import setting
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
@@ -114,7 +115,7 @@ def server_setting(
     ``images`` is a pattern for the last part of its repository, which mirrors keep. ``files`` is one for the paths of
     the files that it reads without being told to.
     """
-    if not re.fullmatch(images, container.repository.rpartition("/")[2]):
+    if not re.fullmatch(images, program_of(container.spec)):
         return None
 
     # A sidecar often has the image and the files of the server, and a small limit.

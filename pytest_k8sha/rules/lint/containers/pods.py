@@ -10,6 +10,7 @@ from posixpath import normpath
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.kubernetes.flags import command_line
+from pytest_k8sha.core.kubernetes.image_names import split_image
 from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
 from pytest_k8sha.rules.lint.containers import shell
 from pytest_k8sha.rules.lint.containers.shell import SHELLS
@@ -323,9 +324,9 @@ class Container:
             variable["name"]: variable for variable in self.spec.get("env") or []
         }
         self.argv: list[str] = command_line(self.spec)
-        name = self.image.partition("@")[0]
-        self.tag: str = name.rpartition("/")[2].partition(":")[2]
-        self.repository = _DOCKER_HUB.sub("", name.removesuffix(f":{self.tag}"), count=1)
+        image = split_image(self.image)
+        self.tag: str = image.tag
+        self.repository = _DOCKER_HUB.sub("", image.repository, count=1)
         """Without the host and ``library/`` for an image on Docker Hub."""
 
     @cached_property

@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.image_names import image_of
 from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.rollouts import uses_recreate
 from pytest_k8sha.rules.lint.declarations import lint_rule
@@ -125,9 +126,7 @@ def _released_versions(workload: Object) -> set[str]:
     values = [labels.get(key, "") for key in (*_CHART_LABELS, _APPLICATION_LABEL)]
 
     for container in value_at(workload, "spec.template.spec.containers") or ():
-        without_digest, _, _ = container.get("image", "").partition("@")
-        _, _, tag = without_digest.rpartition(":")
-        values.append(tag)
+        values.append(image_of(container).tag)
 
     return {_version_in(value) for value in values}
 

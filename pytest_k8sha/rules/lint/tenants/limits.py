@@ -16,6 +16,7 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
 from pytest_k8sha.core.kubernetes.quantity import is_quantity, parse
 from pytest_k8sha.core.kubernetes.quota_scopes import scopes_of
+from pytest_k8sha.core.kubernetes.versions import pod_security_minor
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.workloads.admission import pod_quotas
@@ -312,7 +313,8 @@ def _pod_security_rejection(namespace: Object, pod: Object) -> str:
     version = labels.get(f"{_POD_SECURITY}enforce-version", "")
 
     # Without a version, the label follows the server's, so the pod must violate an old and the newest standard.
-    minors = [int(version[3:])] if re.fullmatch(r"v1\.\d{1,3}", version) else [25, 999]
+    pinned = pod_security_minor(version)
+    minors = [25, 999] if pinned is None else [pinned]
     enforced = level if level in _LEVELS else "privileged"
     by_version = [violations(pod, enforced, minor) for minor in minors]
     if not all(by_version):

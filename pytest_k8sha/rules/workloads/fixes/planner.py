@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
@@ -12,6 +11,7 @@ from typing import TYPE_CHECKING, TypeVar
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.core.kubernetes.quantity import parse
+from pytest_k8sha.core.kubernetes.versions import kubelet_minor
 from pytest_k8sha.rules.workloads.model import ZONE, Inventory, Workload
 from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.rules.workloads.remedies import workload_of
@@ -35,12 +35,8 @@ class Planner:
     @cached_property
     def minor_version(self) -> int:
         """The minor version of the oldest kubelet, which no API server is older than; 0 if it is unknown."""
-        minors = []
-        for node in (*self.inventory.nodes, *self.inventory.resting):
-            version = str(value_at(node, "status.nodeInfo.kubeletVersion"))
-            match = re.match(r"v1\.(\d+)", version)
-            minors.append(int(match[1]) if match else 0)
-        return min(minors, default=0)
+        nodes = (*self.inventory.nodes, *self.inventory.resting)
+        return min((kubelet_minor(node) or 0 for node in nodes), default=0)
 
     def nodes_by_zone(self, workload: Workload) -> Counter[str]:
         """The ready, schedulable nodes that accept the pods, by zone. ``""`` counts those without a zone."""

@@ -8,6 +8,7 @@ from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.fix import Change, Fix
 from pytest_k8sha.core.kubernetes import pod_resources
 from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.image_names import image_of
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.quantity import scaled
 from pytest_k8sha.core.kubernetes.rollouts import (
@@ -137,9 +138,7 @@ def is_safe(planner: Planner, workload: Workload) -> bool:
 
 
 def _has_unpinned_image(workload: Workload) -> bool:
-    images = [str(container.get("image")) for container in long_running(workload.pod)]
-    # An image without a tag means :latest. A colon before the last slash belongs to the registry's port.
-    return any(image.endswith(":latest") or ":" not in image.rpartition("/")[2] for image in images)
+    return any(image_of(container).is_latest for container in long_running(workload.pod))
 
 
 def assumption(workload: Workload) -> str:

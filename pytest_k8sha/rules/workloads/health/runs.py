@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.listing.summaries import END_TIMES, START_TIMES
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.image_names import image_of
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.rules.workloads.health import conditions, fields
 from pytest_k8sha.rules.workloads.health.state import (
@@ -78,7 +79,7 @@ def _series_of(state: ClusterState, run: Object) -> Hashable:
 
     # A second attempt has another name, and often another tag.
     containers = value_at(run, "spec.template.spec.containers") or ()
-    programs = [(c["name"], c.get("image", "").rsplit(":", 1)[0]) for c in containers]
+    programs = [(c["name"], image_of(c).repository) for c in containers]
     return (namespace_of(run), *programs)
 
 

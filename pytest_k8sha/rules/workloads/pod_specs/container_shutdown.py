@@ -13,6 +13,7 @@ from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.add_ons import GracefulShutdown
 from pytest_k8sha.core.finding import Finding, Subject
 from pytest_k8sha.core.kubernetes.flags import command_line
+from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.rollouts import uses_recreate
 from pytest_k8sha.core.registry import ExtensionPoint
@@ -171,7 +172,7 @@ def _check_container(workload: Workload, container: Object, grace: int) -> Findi
                 name, f"preStop is {describe_handler(hook)}, which stops {program} gracefully"
             )
 
-    if not hook and re.search(r"(^|/)coredns[:@]", str(container.get("image"))):
+    if not hook and program_of(container) == "coredns":
         return Finding.skipped(
             name, "CoreDNS delays shutdown with `lameduck` in its Corefile, which is not checked"
         )

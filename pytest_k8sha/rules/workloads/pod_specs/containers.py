@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes import quantity
+from pytest_k8sha.core.kubernetes.image_names import split_image
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import remedies, unmanaged_pods
 from pytest_k8sha.rules.workloads.controls import CAPACITY, REDUNDANCY
@@ -31,7 +32,6 @@ if TYPE_CHECKING:
 
 __all__ = [
     "distinct_probes",
-    "image_tag",
     "images",
     "pre_stop_seconds",
     "probes",
@@ -154,8 +154,8 @@ def images(inventory: Inventory, *, may_have_variables: bool = False) -> Iterato
                 continue
 
             image = str(container.get("image") or "")
-            tag = image_tag(image)
-            is_pinned = tag not in {"", "latest"}
+            parts = split_image(image)
+            is_pinned = not parts.is_latest
             field = field_path(workload, container, "image")
             remedy = f"name a version in {field}, ideally its digest (@sha256:…)"
             if container in injected:
@@ -164,7 +164,7 @@ def images(inventory: Inventory, *, may_have_variables: bool = False) -> Iterato
             finding = Finding.that(
                 is_pinned,
                 f"{workload} container {container.get('name')}",
-                image if is_pinned else f"{image} ({tag or 'no tag means latest'})",
+                image if is_pinned else f"{image} ({parts.tag or 'no tag means latest'})",
                 rule="a pod that is replaced runs the same image as the one before: a fixed tag or a digest",
                 remedy=remedy,
                 about=workload,
@@ -199,11 +199,3 @@ def check_image_tags(inventory: Inventory, judge: Judge) -> None:
     in the running pods.
     """
     judge.add(images(inventory))
-
-
-def image_tag(image: str) -> str:
-    """Returns the digest of an image reference, or else its tag, or else ``""``. A registry port is not a tag."""
-    name, _, digest = image.partition("@")
-    last_segment = name.rpartition("/")[2]
-    _, _, tag = last_segment.partition(":")
-    return digest or tag

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock, commands
 from pytest_k8sha.core.errors import ApiError, Inconclusive
 from pytest_k8sha.core.kubernetes.objects import Object, labels_of, value_at
+from pytest_k8sha.core.kubernetes.versions import pod_security_minor
 from pytest_k8sha.rules.workloads.admission import admission_requests, match_conditions, pod_quotas
 from pytest_k8sha.rules.workloads.objects import age, newest
 from pytest_k8sha.rules.workloads.restarts import pod_security, resource_bounds
@@ -251,9 +252,9 @@ class Admission:
         labels = labels_of(namespace)
         level = labels.get(ENFORCE, "privileged")
         version = labels.get(f"{ENFORCE}-version", "latest")
-        minor = self.minor
-        if re.fullmatch(r"v1\.\d+", version):  # a version newer than the server counts as "latest"
-            minor = min(int(version.removeprefix("v1.")), self.minor)
+        pinned = pod_security_minor(version)
+        # A version newer than the server counts as "latest".
+        minor = self.minor if pinned is None else min(pinned, self.minor)
         unmet = pod_security.violations(pod.pod, level, minor)
         if not unmet:
             return

@@ -12,6 +12,7 @@ from urllib.parse import urlencode, urlsplit
 from pytest_k8sha.clusters.kube.transport.proxies import proxy_of
 from pytest_k8sha.core import clock, commands
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.kubernetes.image_names import DOCKER_HUB, canonical_registry, split_image
 from pytest_k8sha.core.kubernetes.pod_resources import containers
 from pytest_k8sha.core.network import http_request
 from pytest_k8sha.core.wait import parallel_map
@@ -23,9 +24,7 @@ if TYPE_CHECKING:
 TIMEOUT = 10.0
 TOTAL_TIMEOUT = 240.0
 
-_HUB = "docker.io"
-# [HOST/]REPOSITORY[:TAG][@DIGEST], such as registry.example.com:5000/shop/web:1.2. The first part is a host only if
-# it is localhost, or has a dot or a port.
+# [HOST/]REPOSITORY[:TAG][@DIGEST], such as registry.example.com:5000/shop/web:1.2. Only such a name is safe in a URL.
 _IMAGE = re.compile(
     r"(?:(localhost|[\w-]+(?:\.[\w-]+)+|[\w.-]+:\d+)/)?([a-z0-9][\w.-]*(?:/[a-z0-9][\w.-]*)*)"
     r"(?::(\w[\w.-]*))?(?:@(\w+:[0-9a-f]+))?",
@@ -48,15 +47,11 @@ class Image(NamedTuple):
 
 def parse(name: str) -> Image | None:
     """Split the name of an image as a container runtime does; None if it is invalid."""
-    match = _IMAGE.fullmatch(name)
-    if not match:
+    if not _IMAGE.fullmatch(name):
         return None
 
-    host, repository, tag, digest = match.groups()
-    registry = _canonical(host or _HUB)
-    if registry == _HUB and "/" not in repository:
-        repository = f"library/{repository}"
-    return Image(registry, repository, digest or tag or "latest")
+    image = split_image(name)
+    return Image(image.registry, image.path, image.reference)
 
 
 def read_credentials(path: Path) -> dict[str, str]:
@@ -64,7 +59,7 @@ def read_credentials(path: Path) -> dict[str, str]:
     try:
         entries = json.loads(path.read_bytes())["auths"].items()
         return {
-            _canonical(key.split("://")[-1].split("/")[0]): e["auth"]
+            canonical_registry(key.split("://")[-1].split("/")[0]): e["auth"]
             for key, e in entries
             if e.get("auth")
         }
@@ -72,10 +67,6 @@ def read_credentials(path: Path) -> dict[str, str]:
         raise Inconclusive(
             f"cannot read `auths` from {path}; create the file with `podman login --authfile`"
         ) from None
-
-
-def _canonical(host: str) -> str:
-    return _HUB if host == f"index.{_HUB}" else host
 
 
 def _pulled_images(pod: NextPod) -> list[str]:
@@ -90,7 +81,7 @@ class Registries:
     """
 
     def __init__(self, allowed: Collection[str], credentials: Mapping[str, str]) -> None:
-        self._allowed = set(map(_canonical, allowed))
+        self._allowed = set(map(canonical_registry, allowed))
         self._credentials = credentials
         self._unavailable: dict[str, str] = {}
         self._deadline = clock.Deadline(TOTAL_TIMEOUT)
@@ -139,7 +130,7 @@ class Registries:
             return "the registry's response is malformed"
 
     def _exists(self, image: Image) -> bool:
-        host = f"registry-1.{_HUB}" if image.registry == _HUB else image.registry
+        host = f"registry-1.{DOCKER_HUB}" if image.registry == DOCKER_HUB else image.registry
         url = f"{_scheme(host)}://{host}/v2/{image.repository}/manifests/{image.reference}"
         headers = {"Accept": _ACCEPT}
         reply = _send("HEAD", url, headers)
@@ -173,7 +164,7 @@ class Registries:
         realm = urlsplit(fields["realm"])
         host = realm.netloc.rpartition("@")[2]
         # The registry chooses this host, which would get the user's credentials.
-        if not (self._allows(host) or (image.registry, host) == (_HUB, f"auth.{_HUB}")):
+        if not (self._allows(host) or (image.registry, host) == (DOCKER_HUB, f"auth.{DOCKER_HUB}")):
             option = commands.command("--check-registry {}", host)
             raise Inconclusive(f"its token service is on another host; allow it with {option}")
 

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.add_ons import SingletonProgram
 from pytest_k8sha.core.kubernetes.flags import command_line
+from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.registry import ExtensionPoint
-from pytest_k8sha.rules.workloads.state import program_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object

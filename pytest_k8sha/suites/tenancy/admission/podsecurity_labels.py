@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.kubernetes.objects import labels_of
+from pytest_k8sha.core.kubernetes.versions import minor_of
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.permissions.rbac_rules import RbacRules
 from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.suites.tenancy import controls
@@ -54,7 +54,7 @@ def judge_labels(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
     `enforce: privileged` is a suggestion if a DaemonSet of the namespace needs it, and no user has a
     RoleBinding there.
     """
-    minor = pod_variants.minor_of(_kubernetes_version(cluster))
+    minor = minor_of(_kubernetes_version(cluster)) or 0
 
     for tenant in tenants:
         minimums = {
@@ -174,4 +174,4 @@ def _releases_behind(labels: Mapping[str, str], mode: str, minor: int) -> int:
     version = labels.get(f"{PREFIX}{mode}-version", "latest")
     if version == "latest":
         return 0
-    return minor - pod_variants.minor_of(version)
+    return minor - (minor_of(version) or 0)

@@ -272,12 +272,6 @@ def test_baseline_admits_an_unmasked_proc_in_a_user_namespace(
     assert ("procMount Unmasked" in {variant.breach.name for variant in breaches}) is forbidden
 
 
-@pytest.mark.parametrize(("version", "minor"), [("v1.36.3", 36), ("1.37+", 37), ("", 0), ("v2", 0)])
-def test_the_minor_version_is_read(version: str, minor: int) -> None:
-    """Of what servers and labels say."""
-    assert pod_variants.minor_of(version) == minor
-
-
 def test_the_image_is_from_an_allowed_registry() -> None:
     """The positive control must not fail for its image."""
     assert (

@@ -10,6 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from pytest_k8sha.core.kubernetes.image_names import split_image
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads import references
@@ -295,29 +296,11 @@ def test_native_sidecars_need_resources_and_plain_init_containers_do_not() -> No
     assert "initContainers[name=mesh]" in seen[0].remedy
 
 
-@pytest.mark.parametrize(
-    ("image", "tag"),
-    [
-        ("nginx", ""),
-        ("nginx:latest", "latest"),
-        ("nginx:1.27", "1.27"),
-        ("registry:5000/nginx", ""),
-        ("registry:5000/nginx:1", "1"),
-        ("nginx@sha256:ab", "sha256:ab"),
-        ("nginx:latest@sha256:ab", "sha256:ab"),
-        ("", ""),
-    ],
-)
-def test_the_tag_of_an_image(image: str, tag: str) -> None:
-    """The port of a registry is no tag; a digest wins over any tag."""
-    assert containers.image_tag(image) == tag
-
-
 @given(st.text("ab/:@.", max_size=12))
 def test_any_text_is_an_image_reference_of_some_sort(image: str) -> None:
     """No reference makes the rule raise, and only a text without tag or with latest is refused."""
     (seen,) = containers.images(inventory(workload(pod=pod({"image": image}))))
-    is_pinned = containers.image_tag(image) not in {"", "latest"}
+    is_pinned = not split_image(image).is_latest
     assert seen.verdict is (Verdict.PASSED if is_pinned else Verdict.FAILED)
 
 

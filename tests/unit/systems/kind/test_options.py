@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.spec import from_options
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.systems.kind.image_names import full_name
+from pytest_k8sha.core.kubernetes.image_names import full_name
 from pytest_k8sha.systems.kind.options import PROBE_IMAGE, ZONE, KindOptions
 
 
