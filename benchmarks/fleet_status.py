@@ -76,7 +76,7 @@ def main() -> None:
             seen = collect_status(many, timeout)
         finally:
             keeper.drop("one")
-    whole = [s for s in seen.sights if s.answers and not s.unread]
+    whole = [s for s in seen.statuses if s.is_reachable and not s.unread]
     print(f"one look at one cluster: {single:.2f} s")
     print(
         f"{GOOD + HANGING} contexts, {HANGING} of them silent, time-out {timeout:g} s: {seen.took:.2f} s"
@@ -87,7 +87,7 @@ def main() -> None:
     print(
         f"{timeout + MORE:g} s are allowed; as promised: {'yes' if seen.took <= timeout + MORE else 'no'}"
     )
-    assert len(whole) == GOOD, [s.unread or s.failure for s in seen.sights[:GOOD]]
+    assert len(whole) == GOOD, [s.unread or s.failure for s in seen.statuses[:GOOD]]
 
 
 if __name__ == "__main__":

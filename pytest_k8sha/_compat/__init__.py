@@ -5,6 +5,7 @@ If you move or rename something, add a row to its table. The names in the tables
 - `modules`: modules and packages.
 - `names`: functions, classes and constants. ``imported_names.json`` has those that a module only imported.
 - `members`: methods and properties, and functions whose signature has changed.
+- `fields`: instance attributes and dataclass fields.
 - `parameters`: keyword arguments.
 - ``stubs/``: for type checkers, the earlier modules that the manual showed. The wheel has it as ``pytest_k8sha-stubs``.
 

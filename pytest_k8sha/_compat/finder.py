@@ -33,6 +33,7 @@ WITHOUT_ROWS = {
     "plugin.whatif_options",
     # The tables themselves.
     "_compat.attributes",
+    "_compat.fields",
     "_compat.members",
     "_compat.names",
     "_compat.parameters",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable
 from functools import wraps
 from importlib import import_module
@@ -10,6 +11,7 @@ from typing import Any
 
 from pytest_k8sha._compat.attributes import locate
 from pytest_k8sha._compat.deprecation import warn
+from pytest_k8sha._compat.fields import FIELDS
 from pytest_k8sha._compat.parameters import PARAMETERS
 
 MEMBERS = {
@@ -129,6 +131,12 @@ MEMBERS = {
         "service_ports": ":rule_with_scope",
     },
     "whatif.change.patches": {"PatchRehearsal.__init__": ":patch_rehearsal"},
+    "disaster_recovery.multicluster.cluster_status": {
+        "ClusterStatus.answers": "is_reachable",
+        "ClusterStatus.spoken": "served_version",
+        "ClusterStatus.speaks": "served_minor",
+        "ClusterStatus.misfits": "unsupported_kubelets",
+    },
 }
 """By current module: each earlier member, and its current name or an adapter. That is ``:NAME`` in
 `pytest_k8sha._compat.calls`, or ``MODULE:NAME`` in another module of this package. If the member or function still
@@ -136,9 +144,12 @@ exists, the adapter handles the calls that fit its earlier signature."""
 
 
 def restore(module: ModuleType, name: str) -> None:
-    """Applies `MEMBERS` and `PARAMETERS` to a module. ``name`` omits the package prefix."""
+    """Applies `MEMBERS`, `FIELDS` and `PARAMETERS` to a module. ``name`` omits the package prefix."""
     for path, current in MEMBERS.get(name, {}).items():
         _restore_member(module, path, current)
+
+    for path, current in FIELDS.get(name, {}).items():
+        _restore_field(module, path, current)
 
     for entry in PARAMETERS.get(name, "").split():
         paths, _, pairs = entry.removesuffix(")").partition("(")
@@ -169,6 +180,8 @@ def _restore_member(module: ModuleType, path: str, current: str) -> None:
     if ":" not in current:
         renamed = _deprecated(vars(owner)[current], path, f"{owner.__name__}.{current}")
         setattr(owner, member, renamed)
+        if isinstance(owner, type):
+            _keep_overrides(owner, member, current)
         return
 
     adapter_module, _, adapter_name = current.partition(":")
@@ -178,6 +191,32 @@ def _restore_member(module: ModuleType, path: str, current: str) -> None:
         setattr(owner, member, _overloaded(getattr(owner, member), adapter, path))
     else:
         setattr(owner, member, _deprecated(adapter, path, calls.REPLACEMENTS.get(adapter_name, "")))
+
+
+def _restore_field(module: ModuleType, path: str, current: str) -> None:
+    owner, earlier = _owner(module, path)
+    field = property(
+        lambda instance: getattr(instance, current),
+        lambda instance, value: setattr(instance, current, value),
+    )
+    setattr(owner, earlier, _DeprecatedProperty(field, path, f"{owner.__name__}.{current}"))
+
+
+def _keep_overrides(owner: Any, earlier: str, current: str) -> None:
+    """Lets a subclass that overrides a member by its earlier name get the calls of the current one."""
+    previous_hook = vars(owner).get("__init_subclass__")
+
+    def init_subclass(subclass: Any, /, **kwargs: Any) -> None:
+        if previous_hook:
+            previous_hook.__func__(subclass, **kwargs)
+        else:
+            super(owner, subclass).__init_subclass__(**kwargs)
+
+        if earlier in vars(subclass) and current not in vars(subclass):
+            warn(f"{owner.__name__}.{earlier}", f"{owner.__name__}.{current}")
+            setattr(subclass, current, vars(subclass)[earlier])
+
+    owner.__init_subclass__ = classmethod(init_subclass)
 
 
 def _deprecated(member: Any, earlier: str, replacement: str) -> Any:
@@ -276,6 +315,10 @@ def _accept_earlier_parameters(owner: Any, member: str, path: str, renames: dict
             if earlier in kwargs:
                 warn(f"{path}({earlier}=...)", f"{path}({new}=...)")
                 renamed[new] = kwargs.pop(earlier)
+
+        # `dataclasses.replace` adds the present value of each field, under its current name.
+        if renamed and sys._getframe(1).f_globals.get("__name__") == "dataclasses":  # noqa: SLF001 - documented
+            return function(*args, **(kwargs | renamed))
 
         # Two mappings, so that a call with both names raises TypeError.
         return function(*args, **kwargs, **renamed)

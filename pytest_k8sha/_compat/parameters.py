@@ -182,5 +182,11 @@ PARAMETERS = {
     "systems.minio.server_loss": "check_server_loss(demands=thresholds)",
     "suites.failover.propagation": "check_removal,judge_arrival(course=propagation_trial) "
     "judge_exactness,judge_steadiness(course=propagation_trial)",
+    "disaster_recovery.multicluster.overview": "Overview,remarks(sights=statuses) "
+    "Remark(grave=is_error)",
+    "disaster_recovery.multicluster.cluster_status": (
+        "ClusterStatus(serves=certificate_expiry,ends=credentials_expiry,"
+        "sort=credentials_type,addressless=pending_balancers)"
+    ),
 }
 """By current module: entries such as ``function,Class,Class.method(earlier=current)``, separated by spaces."""

@@ -105,8 +105,8 @@ def fleet_overview(_k8sha: Session) -> Overview:
     For example::
 
         def test_every_cluster_responds(fleet_overview):
-            for status in fleet_overview.sights:
-                assert status.answers, f"{status.name}: {status.failure}"
+            for status in fleet_overview.statuses:
+                assert status.is_reachable, f"{status.name}: {status.failure}"
     """
     from pytest_k8sha.suites.failover.fleet import look
 

@@ -201,6 +201,7 @@ def show(result: Overview) -> None:
     columns = ["cluster", "state", *table.COLUMNS]
     cells = []
     for row in table.rows(result, clock.epoch()):
+        row["state"] = table.ClusterHealth(row["state"]).label
         cells.append([row[column] for column in columns])
     console.table(columns, cells)
 
@@ -209,16 +210,16 @@ def show(result: Overview) -> None:
         console.say(f"permissions of each context (all: {', '.join(VERBS)}):")
         console.table(list(permissions[0]), [list(row.values()) for row in permissions])
 
-    errors_first = sorted(result.remarks, key=lambda remark: not remark.grave)
+    errors_first = sorted(result.remarks, key=lambda remark: not remark.is_error)
     for remark in errors_first:
-        level = "ERROR" if remark.grave else "note "
+        level = "ERROR" if remark.is_error else "note "
         console.say(f"{level}  {remark.cluster} {remark.what}")
 
     if result.verdict is Verdict.INCONCLUSIVE:
         console.say("parts that could not be read may have problems")
 
-    responding = sum(cluster_status.answers for cluster_status in result.sights)
-    console.say(f"{responding} of {len(result.sights)} clusters responded in {result.took:.1f} s")
+    responding = sum(cluster_status.is_reachable for cluster_status in result.statuses)
+    console.say(f"{responding} of {len(result.statuses)} clusters responded in {result.took:.1f} s")
 
 
 def _outside_system_namespaces(objects: Iterable[dict[str, Any]]) -> list[dict[str, Any]]:

@@ -74,13 +74,22 @@ _MAX_HEARTBEAT_AGE = 3600.0
 KUBELET_SKEW = 3
 """Minor versions that a kubelet may be behind its API server (https://kubernetes.io/releases/version-skew-policy/)."""
 
+_JSON_KEYS = {
+    "certificate_expiry": "serves",
+    "credentials_expiry": "ends",
+    "credentials_type": "sort",
+    "pending_balancers": "addressless",
+}
+"""The fields that have another name in ``k8sha fleet status --json``, whose keys must not change."""
+
 
 @dataclass
 class ClusterStatus:
     """The status of one cluster. ``unread`` maps each part that could not be read to the reason. An unreachable cluster
     has only a ``failure``.
 
-    Latencies are in seconds, ``ends`` and ``serves`` in seconds since 1970, resources in cores and bytes.
+    Latencies are in seconds, ``credentials_expiry`` and ``certificate_expiry`` in seconds since 1970, resources in
+    cores and bytes.
     """
 
     name: str
@@ -98,21 +107,21 @@ class ClusterStatus:
     latency: tuple[float, ...] = ()
     failing: tuple[str, ...] = ()
     """Failed checks of ``/readyz``, components without a leader, and system workloads with missing replicas."""
-    serves: float | None = None
+    certificate_expiry: float | None = None
     """When the API server's certificate expires."""
     nodes: dict[str, bool] = field(default_factory=dict)
     """For each node, whether it is ready."""
     kubelets: dict[str, int] = field(default_factory=dict)
     """Kubelet version → number of nodes."""
-    sort: str = ""
+    credentials_type: str = ""
     """The type of the client's credentials."""
-    ends: float | None = None
+    credentials_expiry: float | None = None
     """When the client's credentials expire, if that is known."""
     credentials: str = ""
     """A description of the client's credentials."""
     rights: dict[str, bool] = field(default_factory=dict)
     """Whether the client has each permission, by a text such as ``list pods``."""
-    addressless: tuple[str, ...] = ()
+    pending_balancers: tuple[str, ...] = ()
     """Services of type LoadBalancer without an address."""
     balancers: int = 0
     """The number of Services of type LoadBalancer."""
@@ -126,7 +135,7 @@ class ClusterStatus:
     """Nodes whose status is Ready, but for which no recent heartbeat was found."""
 
     @property
-    def answers(self) -> bool:
+    def is_reachable(self) -> bool:
         """Whether the API server is reachable."""
         return not self.failure
 
@@ -136,17 +145,17 @@ class ClusterStatus:
         return median(self.latency) if self.latency else None
 
     @property
-    def spoken(self) -> str:
+    def served_version(self) -> str:
         """The Kubernetes version whose API is served: the emulated one, or else that of the binary."""
         return self.emulates or self.version
 
     @property
-    def speaks(self) -> int:
+    def served_minor(self) -> int:
         """The minor number of the version whose API is served, such as 36; 0 if it is unknown."""
-        return minor_of(self.spoken) or 0
+        return minor_of(self.served_version) or 0
 
     @property
-    def misfits(self) -> dict[str, int]:
+    def unsupported_kubelets(self) -> dict[str, int]:
         """The number of kubelets of each unsupported version: newer than the API server, or more than `KUBELET_SKEW`
         minor versions older."""
         server = minor_of(self.version) or 0
@@ -162,7 +171,8 @@ class ClusterStatus:
         return sorted(name for name, ready in self.nodes.items() if not ready)
 
     def as_dict(self) -> dict[str, Any]:
-        return {**vars(self), "delay": self.delay}
+        fields = {_JSON_KEYS.get(name, name): value for name, value in vars(self).items()}
+        return {**fields, "delay": self.delay}
 
 
 def look(
@@ -179,7 +189,11 @@ def look(
         context = kubeconfig.load(cluster.state.kubeconfig or None, cluster.state.context or None)
         status.server, status.context = context.server, context.name
         identity = credentials.of(context)
-        status.sort, status.ends, status.credentials = identity.sort, identity.ends, identity.said
+        status.credentials_type, status.credentials_expiry, status.credentials = (
+            identity.sort,
+            identity.ends,
+            identity.said,
+        )
         status.short_lived_user = identity.short_lived_user
         status.uid = str(
             _get(cluster, deadline, "/api/v1/namespaces/kube-system")["metadata"]["uid"]
@@ -348,7 +362,7 @@ def _read_certificate(cluster: Cluster, deadline: clock.Deadline, status: Cluste
             f"the server presents no certificate: {answer.problem}", value=status.server
         )
 
-    status.serves = answer.certificate.ends.timestamp()
+    status.certificate_expiry = answer.certificate.ends.timestamp()
 
 
 def _read_nodes(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:
@@ -421,7 +435,7 @@ def _read_load_balancers(cluster: Cluster, deadline: clock.Deadline, status: Clu
         for service in balancers
         if not value_at(service, "status.loadBalancer.ingress")
     ]
-    status.addressless = tuple(f"{meta['namespace']}/{meta['name']}" for meta in pending)
+    status.pending_balancers = tuple(f"{meta['namespace']}/{meta['name']}" for meta in pending)
 
 
 def _read_permissions(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:

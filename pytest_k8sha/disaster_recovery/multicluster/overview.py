@@ -39,11 +39,11 @@ GRACE = 1.0
 
 @dataclass(frozen=True)
 class Remark:
-    """A problem of a cluster. ``grave`` remarks are failures; the others are warnings."""
+    """A problem of a cluster. Without ``is_error``, it is a warning."""
 
     cluster: str
     what: str
-    grave: bool = False
+    is_error: bool = False
 
 
 @dataclass
@@ -52,11 +52,11 @@ class Overview:
 
     For example::
 
-        for status in fleet_overview.sights:
-            assert status.answers, status.failure
+        for status in fleet_overview.statuses:
+            assert status.is_reachable, status.failure
     """
 
-    sights: list[ClusterStatus]
+    statuses: list[ClusterStatus]
     took: float = 0.0
     remarks: list[Remark] = field(default_factory=list)
     clusters: Mapping[str, Cluster] = field(default_factory=dict)
@@ -64,23 +64,27 @@ class Overview:
 
     @property
     def verdict(self) -> Verdict:
-        """Failed if a remark is grave. Inconclusive for an empty fleet, a cluster without nodes or with stale ones, or
-        one whose health, nodes or identity could not be read (two names may then be one cluster). Otherwise passed."""
-        if any(remark.grave for remark in self.remarks):
+        """Failed if a remark is an error. Inconclusive for an empty fleet, a cluster without nodes or with stale ones,
+        or one whose health, nodes or identity could not be read (two names may then be one cluster). Otherwise
+        passed."""
+        if any(remark.is_error for remark in self.remarks):
             return Verdict.FAILED
 
-        required_parts = {HEALTH, NODES, IDENTITY} if len(self.sights) > 1 else {HEALTH, NODES}
+        required_parts = {HEALTH, NODES, IDENTITY} if len(self.statuses) > 1 else {HEALTH, NODES}
         complete = all(
-            status.nodes and not required_parts & status.unread.keys() for status in self.sights
+            status.nodes and not required_parts & status.unread.keys() for status in self.statuses
         )
-        is_stale = any(status.stale_nodes for status in self.sights)
-        if self.sights and complete and not is_stale:
+        is_stale = any(status.stale_nodes for status in self.statuses)
+        if self.statuses and complete and not is_stale:
             return Verdict.PASSED
         return Verdict.INCONCLUSIVE
 
     def as_dict(self) -> dict[str, Any]:
-        clusters = [status.as_dict() for status in self.sights]
-        remarks = [vars(remark) for remark in self.remarks]
+        clusters = [status.as_dict() for status in self.statuses]
+        remarks = [
+            {"cluster": remark.cluster, "what": remark.what, "grave": remark.is_error}
+            for remark in self.remarks
+        ]
         return {
             "verdict": str(self.verdict),
             "took": round(self.took, 3),
@@ -131,27 +135,27 @@ def collect_status(clusters: Mapping[str, Cluster], timeout: float = TIMEOUT) ->
     return Overview(statuses, deadline.spent, remarks(statuses, clock.epoch()))
 
 
-def remarks(sights: Sequence[ClusterStatus], now: float) -> list[Remark]:
+def remarks(statuses: Sequence[ClusterStatus], now: float) -> list[Remark]:
     """Returns the problems of each cluster, and the differences between them. ``now`` is in epoch seconds."""
-    all_remarks = [remark for status in sights for remark in _cluster_remarks(status, now)]
-    duplicates = twins({status.name: status.uid for status in sights})
+    all_remarks = [remark for status in statuses for remark in _cluster_remarks(status, now)]
+    duplicates = twins({status.name: status.uid for status in statuses})
     all_remarks += [
-        Remark(name, f"is the same cluster as {other}", grave=True)
+        Remark(name, f"is the same cluster as {other}", is_error=True)
         for name, other in duplicates.items()
     ]
-    return [*all_remarks, *_skew(sights), *_imbalance(sights), *_rights(sights)]
+    return [*all_remarks, *_skew(statuses), *_imbalance(statuses), *_rights(statuses)]
 
 
 def _cluster_remarks(status: ClusterStatus, now: float) -> Iterator[Remark]:
     remark = partial(Remark, status.name)
     if status.failure:
-        yield remark(f"does not answer: {status.failure}", grave=True)
+        yield remark(f"does not answer: {status.failure}", is_error=True)
         return
     if status.delay is not None and status.delay > SLOW:
         yield remark(f"answers in {1000 * status.delay:.0f} ms; the limit is {1000 * SLOW:.0f} ms")
 
     for name in status.failing:
-        yield remark(f"is not healthy: {name}", grave=True)
+        yield remark(f"is not healthy: {name}", is_error=True)
 
     if not status.nodes and NODES not in status.unread:
         yield remark("has no node")
@@ -159,26 +163,29 @@ def _cluster_remarks(status: ClusterStatus, now: float) -> Iterator[Remark]:
         yield remark(f"has nodes without a recent heartbeat: {', '.join(status.stale_nodes)}")
     if status.not_ready:
         count = f"{len(status.not_ready)} of {len(status.nodes)}"
-        yield remark(f"has {count} nodes not ready: {', '.join(status.not_ready)}", grave=True)
+        yield remark(f"has {count} nodes not ready: {', '.join(status.not_ready)}", is_error=True)
 
-    if status.ends is not None and status.ends <= now:
-        yield remark(f"uses a {status.credentials} that has expired", grave=True)
-    elif status.ends is not None and status.ends - now < SOON:
+    if status.credentials_expiry is not None and status.credentials_expiry <= now:
+        yield remark(f"uses a {status.credentials} that has expired", is_error=True)
+    elif status.credentials_expiry is not None and status.credentials_expiry - now < SOON:
         yield remark(
-            f"uses a {status.credentials} that expires in {(status.ends - now) / 3600:.1f} h"
+            f"uses a {status.credentials} that expires in {(status.credentials_expiry - now) / 3600:.1f} h"
         )
 
-    for name in status.addressless:
+    for name in status.pending_balancers:
         yield remark(f"has a load balancer without an address: {name}")
 
-    if status.serves is not None and status.serves <= now:
-        yield remark("serves a certificate that has expired", grave=True)
-    elif status.serves is not None and status.serves - now < SOON:
-        yield remark(f"serves a certificate that expires in {(status.serves - now) / 3600:.1f} h")
-
-    for kubelet, number in status.misfits.items():
+    if status.certificate_expiry is not None and status.certificate_expiry <= now:
+        yield remark("serves a certificate that has expired", is_error=True)
+    elif status.certificate_expiry is not None and status.certificate_expiry - now < SOON:
         yield remark(
-            f"has {number} kubelets of {kubelet} with an API server of {status.version}", grave=True
+            f"serves a certificate that expires in {(status.certificate_expiry - now) / 3600:.1f} h"
+        )
+
+    for kubelet, number in status.unsupported_kubelets.items():
+        yield remark(
+            f"has {number} kubelets of {kubelet} with an API server of {status.version}",
+            is_error=True,
         )
 
     for name, why in status.unread.items():
@@ -187,17 +194,17 @@ def _cluster_remarks(status: ClusterStatus, now: float) -> Iterator[Remark]:
 
 def _skew(statuses: Sequence[ClusterStatus]) -> list[Remark]:
     """Reports API servers more than one minor version apart: a manifest for one may not work on the other."""
-    versioned = [status for status in statuses if status.speaks]
+    versioned = [status for status in statuses if status.served_minor]
     if not versioned:
         return []
-    newest = max(versioned, key=lambda status: status.speaks)
+    newest = max(versioned, key=lambda status: status.served_minor)
     return [
         Remark(
             status.name,
-            f"runs {status.spoken}, more than one minor version behind {newest.name} ({newest.spoken})",
+            f"runs {status.served_version}, more than one minor version behind {newest.name} ({newest.served_version})",
         )
         for status in versioned
-        if newest.speaks - status.speaks > 1
+        if newest.served_minor - status.served_minor > 1
     ]
 
 

@@ -4,6 +4,7 @@ access."""
 from __future__ import annotations
 
 from collections.abc import Sequence
+from enum import StrEnum
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -34,14 +35,27 @@ COLUMNS = (
 """The other columns in display order, since a record sorts its keys alphabetically."""
 
 
+class ClusterHealth(StrEnum):
+    """The state of a cluster. Users see its `label`. Records store its value, which therefore must not change."""
+
+    HEALTHY = "well"
+    WARNING = "note"
+    DEGRADED = "wrong"
+    UNREACHABLE = "no answer"
+
+    @property
+    def label(self) -> str:
+        return self.name.lower()
+
+
 def rows(overview: Overview, now: float) -> list[dict[str, str]]:
     """Returns the fleet's status as a table, with one row per cluster. All rows have the same columns.
 
-    ``state`` is ``well``, ``note``, ``wrong`` or ``no answer``; ``remarks`` lists the problems, one per line.
+    ``state`` is a value of `ClusterHealth`; ``remarks`` lists the problems, one per line.
     """
     return [
         _row(status, [remark for remark in overview.remarks if remark.cluster == status.name], now)
-        for status in overview.sights
+        for status in overview.statuses
     ]
 
 
@@ -49,7 +63,7 @@ def rights(overview: Overview) -> list[dict[str, str]]:
     """Returns each context's permissions: a row per cluster, and a column per resource with the allowed verbs. Empty if
     no cluster reported any."""
     verbs_by_kind: dict[str, list[str]] = {}
-    for status in overview.sights:
+    for status in overview.statuses:
         for right in status.rights:
             verb, kind = right.split(" ")
             verbs = verbs_by_kind.setdefault(kind, [])
@@ -60,7 +74,7 @@ def rights(overview: Overview) -> list[dict[str, str]]:
         return []
 
     table = []
-    for status in overview.sights:
+    for status in overview.statuses:
         row = {"cluster": status.name}
         for kind, verbs in sorted(verbs_by_kind.items()):
             row[kind] = _allowed(status, kind, verbs)
@@ -80,22 +94,22 @@ def _allowed(status: ClusterStatus, kind: str, verbs: Sequence[str]) -> str:
 
 
 def _row(status: ClusterStatus, remarks: Sequence[Remark], now: float) -> dict[str, str]:
-    cells = _cells(status, now) if status.answers else dict.fromkeys(COLUMNS, "")
-    gravest_first = sorted(remarks, key=lambda remark: not remark.grave)
+    cells = _cells(status, now) if status.is_reachable else dict.fromkeys(COLUMNS, "")
+    errors_first = sorted(remarks, key=lambda remark: not remark.is_error)
     return {
         "cluster": status.name,
-        "state": _state(status, remarks),
+        "state": _state(status, remarks).value,
         **cells,
-        "remarks": "\n".join(remark.what for remark in gravest_first),
+        "remarks": "\n".join(remark.what for remark in errors_first),
     }
 
 
-def _state(status: ClusterStatus, remarks: Sequence[Remark]) -> str:
-    if not status.answers:
-        return "no answer"
-    if any(remark.grave for remark in remarks):
-        return "wrong"
-    return "note" if remarks else "well"
+def _state(status: ClusterStatus, remarks: Sequence[Remark]) -> ClusterHealth:
+    if not status.is_reachable:
+        return ClusterHealth.UNREACHABLE
+    if any(remark.is_error for remark in remarks):
+        return ClusterHealth.DEGRADED
+    return ClusterHealth.WARNING if remarks else ClusterHealth.HEALTHY
 
 
 def _cells(status: ClusterStatus, now: float) -> dict[str, str]:
@@ -118,7 +132,7 @@ def _cells(status: ClusterStatus, now: float) -> dict[str, str]:
         cells["healthy"] = "yes"
 
     if "load balancers" not in status.unread:
-        addressed = status.balancers - len(status.addressless)
+        addressed = status.balancers - len(status.pending_balancers)
         cells["load balancers"] = f"{addressed}/{status.balancers}" if status.balancers else "-"
 
     for column, resource in (("CPU", "cpu"), ("memory", "memory")):
@@ -128,10 +142,10 @@ def _cells(status: ClusterStatus, now: float) -> dict[str, str]:
 
 
 def _credentials_cell(status: ClusterStatus, now: float) -> str:
-    if status.ends is None:
-        return status.sort
+    if status.credentials_expiry is None:
+        return status.credentials_type
 
-    days = (status.ends - now) / 86400
+    days = (status.credentials_expiry - now) / 86400
     if days <= 0:
-        return f"{status.sort}, expired"
-    return f"{status.sort}, {days:.0f} d"
+        return f"{status.credentials_type}, expired"
+    return f"{status.credentials_type}, {days:.0f} d"

@@ -8,19 +8,29 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.multicluster import VERBS
-from pytest_k8sha.disaster_recovery.multicluster.table import COLUMNS, FRAME, NAME, RIGHTS
+from pytest_k8sha.disaster_recovery.multicluster.table import (
+    COLUMNS,
+    FRAME,
+    NAME,
+    RIGHTS,
+    ClusterHealth,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import Result
 
 SHOWN = 200
-LOOKS = {"note": Verdict.INCONCLUSIVE, "wrong": Verdict.FAILED, "no answer": Verdict.FAILED}
+LOOKS: dict[str, Verdict] = {
+    ClusterHealth.WARNING: Verdict.INCONCLUSIVE,
+    ClusterHealth.DEGRADED: Verdict.FAILED,
+    ClusterHealth.UNREACHABLE: Verdict.FAILED,
+}
 """A reachable cluster has no verdict's symbol, because it may fail every check."""
-STATES = {
-    "well": "reachable",
-    "note": "reachable, with remarks",
-    "wrong": "reachable, degraded",
-    "no answer": "unreachable",
+STATES: dict[str, str] = {
+    ClusterHealth.HEALTHY: "reachable",
+    ClusterHealth.WARNING: "reachable, with remarks",
+    ClusterHealth.DEGRADED: "reachable, degraded",
+    ClusterHealth.UNREACHABLE: "unreachable",
 }
 """The displayed text of each stored state."""
 

@@ -74,7 +74,7 @@ def query_endpoints(
 
 
 def _api_server_endpoints(fleet_state: Overview) -> Iterator[Endpoint]:
-    for status in fleet_state.sights:
+    for status in fleet_state.statuses:
         title = f"API server of {status.name}"
         if status.name not in fleet_state.clusters:
             yield Endpoint(title, WITHIN, problem=status.failure)

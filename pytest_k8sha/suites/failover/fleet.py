@@ -47,10 +47,10 @@ READ_TIMEOUT = 20.0
 def look(fleet: Fleet) -> Overview:
     """Reads the status of all clusters in parallel. A cluster that did not start counts as unreachable."""
     fleet_state = overview.collect_status(fleet, READ_TIMEOUT)
-    fleet_state.sights += [
+    fleet_state.statuses += [
         ClusterStatus(name, failure=problem) for name, problem in fleet.broken.items()
     ]
-    fleet_state.remarks = overview.remarks(fleet_state.sights, clock.epoch())
+    fleet_state.remarks = overview.remarks(fleet_state.statuses, clock.epoch())
     fleet_state.clusters = fleet
     return fleet_state
 
@@ -79,9 +79,9 @@ def answers(judge: Judge, fleet_state: Overview) -> None:
     """
     judge.table(table.NAME, table.rows(fleet_state, clock.epoch()))
     judge.table(table.RIGHTS, table.rights(fleet_state))
-    for status in fleet_state.sights:
+    for status in fleet_state.statuses:
         observation = status.failure or f"responded; its UID is {status.uid or 'unknown'}"
-        judge.that(status.answers, _subject(status), seen=observation, code="unreachable")
+        judge.that(status.is_reachable, _subject(status), seen=observation, code="unreachable")
 
 
 @check(
@@ -215,17 +215,17 @@ def lasting(judge: Judge, fleet_state: Overview) -> None:
     now = clock.epoch()
     for status in readable_clusters(judge, fleet_state, ""):
         user = status.short_lived_user
-        if user and (len(fleet_state.sights) == 1 or user.startswith(_OWN_ACCOUNTS)):
+        if user and (len(fleet_state.statuses) == 1 or user.startswith(_OWN_ACCOUNTS)):
             judge.skipped(
                 _subject(status), "this run uses a token that was issued for at most a day"
             )
-        elif status.ends is None:
+        elif status.credentials_expiry is None:
             judge.skipped(
                 _subject(status),
-                f"its credentials have no expiry date: {status.credentials or status.sort}",
+                f"its credentials have no expiry date: {status.credentials or status.credentials_type}",
             )
         else:
-            left = status.ends - now
+            left = status.credentials_expiry - now
             summary = f"the {status.credentials} expires in {left / 3600:.1f} h, {SOON / 3600:.0f} h are required"
             judge.that(left >= SOON, _subject(status), seen=summary, code="credentials-expire")
 
@@ -250,7 +250,7 @@ def certified(judge: Judge, fleet_state: Overview) -> None:
     """Checks that the serving certificate of each API server is valid for long enough."""
     now = clock.epoch()
     for status in readable_clusters(judge, fleet_state, "certificate"):
-        expires_at = status.serves
+        expires_at = status.certificate_expiry
         if expires_at is None:
             judge.skipped(_subject(status), "the connection does not use TLS")
             continue
@@ -328,10 +328,10 @@ def addressed(judge: Judge, fleet_state: Overview) -> None:
     for status in readable_clusters(judge, fleet_state, "load balancers"):
         if not status.balancers:
             judge.skipped(_subject(status), "it has no load balancer")
-        elif not status.addressless:
+        elif not status.pending_balancers:
             judge.passed(_subject(status), f"{status.balancers} have an address")
 
-        for path in status.addressless:
+        for path in status.pending_balancers:
             namespace, _, name = path.partition("/")
             service = Subject(
                 f"Service {path} on {_subject(status)}", ObjectRef("Service", name, namespace, "v1")
@@ -420,7 +420,7 @@ def check_identity(fleet_overview: Overview, judge: Judge) -> None:
 
 def distinct(judge: Judge, fleet_state: Overview) -> None:
     """Checks that no two names refer to the same cluster: a cluster cannot fail over to itself."""
-    duplicates = find_duplicates({status.name: status.uid for status in fleet_state.sights})
+    duplicates = find_duplicates({status.name: status.uid for status in fleet_state.statuses})
     for status in readable_clusters(judge, fleet_state, IDENTITY):
         other = duplicates.get(status.name)
         observation = f"is the same cluster as {other}" if other else f"is {status.uid}"
@@ -450,8 +450,8 @@ def readable_clusters(
 ) -> Iterator[ClusterStatus]:
     """Yields the clusters for which ``parts`` were read, or enough of them to show a problem. Reports the others as
     inconclusive, with the reason."""
-    for status in fleet_state.sights:
-        if not status.answers:
+    for status in fleet_state.statuses:
+        if not status.is_reachable:
             judge.inconclusive(_subject(status), f"did not answer: {status.failure}")
             continue
 

@@ -40,20 +40,21 @@ def current(judge: Judge, fleet_state: Overview) -> None:
     statuses = []
     for status in readable_clusters(judge, fleet_state, "version and latency"):
         # `speaks` is the minor version that the API server serves, and `spoken` is that version as text.
-        if status.speaks:
+        if status.served_minor:
             statuses.append(status)
         else:
             judge.inconclusive(
-                ClusterSubject(status.name), f"its version cannot be read: {status.spoken!r}"
+                ClusterSubject(status.name),
+                f"its version cannot be read: {status.served_version!r}",
             )
 
     require_two_clusters(statuses)
-    newest = max(statuses, key=lambda s: s.speaks)
+    newest = max(statuses, key=lambda s: s.served_minor)
     for status in statuses:
         subject = ClusterSubject(status.name)
-        summary = f"serves {status.spoken}, and {newest.name} {newest.spoken}"
+        summary = f"serves {status.served_version}, and {newest.name} {newest.served_version}"
         judge.that(
-            newest.speaks - status.speaks <= 1,
+            newest.served_minor - status.served_minor <= 1,
             subject,
             seen=summary,
             code="api-server-version-skew",
@@ -80,15 +81,20 @@ def check_kubelets(fleet_overview: Overview, judge: Judge) -> None:
 def fitting(judge: Judge, fleet_state: Overview) -> None:
     """Checks that the kubelets of each cluster are within the version skew that its API server supports."""
     for status in readable_clusters(
-        judge, fleet_state, "version and latency", NODES, has_problem=lambda s: s.misfits
+        judge,
+        fleet_state,
+        "version and latency",
+        NODES,
+        has_problem=lambda s: s.unsupported_kubelets,
     ):
         summary = ", ".join(
-            f"{number} kubelets of {kubelet}" for kubelet, number in status.misfits.items()
+            f"{number} kubelets of {kubelet}"
+            for kubelet, number in status.unsupported_kubelets.items()
         )
         versions_known = (
             minor_of(status.version) and status.kubelets and all(map(minor_of, status.kubelets))
         )
-        if not versions_known and not status.misfits:
+        if not versions_known and not status.unsupported_kubelets:
             judge.inconclusive(
                 ClusterSubject(status.name), "the API server, or a kubelet, reports no version"
             )
@@ -96,7 +102,7 @@ def fitting(judge: Judge, fleet_state: Overview) -> None:
 
         observation = f"API server {status.version}: {summary or 'every kubelet is within the supported skew'}"
         judge.that(
-            not status.misfits,
+            not status.unsupported_kubelets,
             ClusterSubject(status.name),
             seen=observation,
             code="kubelet-version-skew",

@@ -248,10 +248,10 @@ def judge_leads(
 def _judge_owner(judge: Judge, fleet_state: Overview, resolved: ResolvedName) -> None:
     """Checks which cluster owns each address, by reading the service's object in each cluster."""
     owners: dict[str, list[str]] = {}
-    allowed = resolved.service.clusters or [status.name for status in fleet_state.sights]
+    allowed = resolved.service.clusters or [status.name for status in fleet_state.statuses]
     unreadable: dict[str, str] = {}
-    for status in fleet_state.sights:
-        if not status.answers or status.name not in fleet_state.clusters:
+    for status in fleet_state.statuses:
+        if not status.is_reachable or status.name not in fleet_state.clusters:
             unreadable[status.name] = f"did not answer: {status.failure}"
             continue
 

@@ -112,8 +112,8 @@ def look(fleet_state: Overview, plan: Plan) -> FleetServices:
     """Reads all clusters at the same time. Raises `NotEvaluated` if none of them serves the API."""
     survey = FleetServices()
     requests = {}
-    for status in fleet_state.sights:
-        if status.answers and status.name in fleet_state.clusters:
+    for status in fleet_state.statuses:
+        if status.is_reachable and status.name in fleet_state.clusters:
             requests[status.name] = partial(
                 _member, fleet_state.clusters[status.name], plan.ids.get(status.name, "")
             )

@@ -189,7 +189,10 @@ def test_a_short_lived_token_fails_only_if_a_failover_needs_it(
     fleet.lasting(
         judge,
         Overview(
-            [ClusterStatus(f"c{n}", ends=ends, short_lived_user=user) for n in range(clusters)]
+            [
+                ClusterStatus(f"c{n}", credentials_expiry=ends, short_lived_user=user)
+                for n in range(clusters)
+            ]
         ),
     )
     assert {finding.verdict for finding in judge.findings} == {verdict}

@@ -12,6 +12,7 @@ import pytest
 
 from pytest_k8sha._compat import MODULES, PACKAGE, PREFIXES, current_name
 from pytest_k8sha._compat.attributes import IMPORTED_NAMES
+from pytest_k8sha._compat.fields import FIELDS
 from pytest_k8sha._compat.finder import WITHOUT_ROWS
 from pytest_k8sha._compat.members import MEMBERS
 from pytest_k8sha._compat.names import NAMES
@@ -30,7 +31,7 @@ def test_renamed_names_import() -> None:
 
 def test_no_row_is_skipped() -> None:
     """If you add a row for a module of `WITHOUT_ROWS`, remove the module from that set."""
-    assert WITHOUT_ROWS & {*NAMES, *IMPORTED_NAMES, *MEMBERS, *PARAMETERS} == set()
+    assert WITHOUT_ROWS & {*NAMES, *IMPORTED_NAMES, *MEMBERS, *FIELDS, *PARAMETERS} == set()
 
 
 def test_moved_modules_import() -> None:

@@ -19,8 +19,8 @@ def seen() -> Overview:
         "version": "v1.36.3",
         "latency": (0.01, 0.02, 0.03),
         "nodes": {"n1": True, "n2": True},
-        "sort": "token",
-        "ends": NOW + 30 * 86400,
+        "credentials_type": "token",
+        "credentials_expiry": NOW + 30 * 86400,
         "rights": {"list pods": True},
         "share": {"cpu": 0.4, "memory": 0.5},
     }

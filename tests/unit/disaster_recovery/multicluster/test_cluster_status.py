@@ -188,8 +188,8 @@ def test_a_response_that_outlasts_the_timeout_does_not_discard_what_was_read(tmp
         overview = collect_status({"east": cluster}, timeout=2)
         released.set()
 
-    (status,) = overview.sights
-    assert status.answers
+    (status,) = overview.statuses
+    assert status.is_reachable
     assert status.delay is not None
     assert {HEALTH, NODES} <= status.unread.keys()
     assert overview.verdict is Verdict.INCONCLUSIVE

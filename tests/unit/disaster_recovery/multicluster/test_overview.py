@@ -28,7 +28,7 @@ def sight(name: str, **values: Any) -> ClusterStatus:
 
 
 def remarks_of(*sights: ClusterStatus) -> dict[tuple[str, bool], str]:
-    return {(r.cluster, r.grave): r.what for r in remarks(sights, NOW)}
+    return {(r.cluster, r.is_error): r.what for r in remarks(sights, NOW)}
 
 
 def test_two_good_clusters_give_no_remark() -> None:
@@ -49,9 +49,13 @@ def test_nothing_to_look_at_is_no_pass() -> None:
         ({"failing": ("readyz: etcd",)}, True, "readyz: etcd"),
         ({"nodes": {}}, False, "has no node"),
         ({"nodes": {"n1": True, "n2": False}}, True, "1 of 2 nodes not ready: n2"),
-        ({"ends": NOW - 1, "credentials": "token"}, True, "token that has expired"),
-        ({"ends": NOW + 7200, "credentials": "client certificate"}, False, "expires in 2.0 h"),
-        ({"addressless": ("shop/web",)}, False, "without an address: shop/web"),
+        ({"credentials_expiry": NOW - 1, "credentials": "token"}, True, "token that has expired"),
+        (
+            {"credentials_expiry": NOW + 7200, "credentials": "client certificate"},
+            False,
+            "expires in 2.0 h",
+        ),
+        ({"pending_balancers": ("shop/web",)}, False, "without an address: shop/web"),
         ({"kubelets": {"v1.32.0": 2}}, True, "2 kubelets of v1.32.0"),
         ({"kubelets": {"v1.37.0": 1}}, True, "1 kubelets of v1.37.0"),
         ({"unread": {"health": "403"}}, False, "could not be read (health): 403"),

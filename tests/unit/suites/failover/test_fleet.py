@@ -40,7 +40,7 @@ def sight(name: str, **values: Any) -> ClusterStatus:
         "latency": (0.01, 0.02, 0.03),
         "nodes": {"n1": True},
         "kubelets": {"v1.36.3": 1},
-        "ends": clock.epoch() + 2 * SOON,
+        "credentials_expiry": clock.epoch() + 2 * SOON,
         "credentials": "token",
         "rights": {"list pods": True},
         "balancers": 1,
@@ -95,9 +95,9 @@ def test_a_fleet_of_nothing_passes_nothing(judged: Callable[[Judge, Overview], N
     [
         (fleet.quick, {"latency": (SLOW * 1.01,) * 3}),
         (fleet.ready, {"nodes": {"n1": True, "n2": False}}),
-        (fleet.lasting, {"ends": 1.0}),
+        (fleet.lasting, {"credentials_expiry": 1.0}),
         (fleet.alike, {"rights": {"list pods": False}}),
-        (fleet.addressed, {"addressless": ("shop/web",)}),
+        (fleet.addressed, {"pending_balancers": ("shop/web",)}),
         (fleet.balanced, {"share": {"cpu": 0.41 + IMBALANCE, "memory": 0.4}}),
         (fleet_versions.current, {"emulates": "v1.34"}),
         (fleet_versions.fitting, {"kubelets": {"v1.32.9": 1}}),
@@ -176,7 +176,7 @@ def test_each_service_without_an_address_is_a_problem_of_its_team() -> None:
     """An earlier finding that listed both Services covers each."""
     judge = Judge()
     fleet.addressed(
-        judge, Overview([sight("east", balancers=3, addressless=("lake/api", "pay/web"))])
+        judge, Overview([sight("east", balancers=3, pending_balancers=("lake/api", "pay/web"))])
     )
     findings = [finding.as_dict() for finding in judge.findings]
     model = model_of(result("failed", "FLT-LBS-001", findings=findings))

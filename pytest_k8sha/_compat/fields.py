@@ -1,0 +1,16 @@
+"""Instance attributes and dataclass fields of earlier releases that were renamed."""
+
+FIELDS = {
+    "disaster_recovery.multicluster.overview": {
+        "Remark.grave": "is_error",
+        "Overview.sights": "statuses",
+    },
+    "disaster_recovery.multicluster.cluster_status": {
+        "ClusterStatus.serves": "certificate_expiry",
+        "ClusterStatus.ends": "credentials_expiry",
+        "ClusterStatus.sort": "credentials_type",
+        "ClusterStatus.addressless": "pending_balancers",
+    },
+}
+"""By current module: each earlier attribute, and its current name. If the constructor takes it, it also needs a row in
+`pytest_k8sha._compat.parameters`."""
