@@ -17,14 +17,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qs
 
-from urllib3.exceptions import HTTPError
 from yaml import YAMLError
 
 from pytest_k8sha.clusters.kube import protobuf
+from pytest_k8sha.clusters.kube.client import chunks_of
 from pytest_k8sha.clusters.kube.foreign_requests import read_secrets_again
 from pytest_k8sha.clusters.kube.kubeconfig import single_context
 from pytest_k8sha.core import files, yaml_io
-from pytest_k8sha.core.errors import ApiError, ImpactRefused, K8shaError
+from pytest_k8sha.core.errors import ApiError, ImpactRefused, K8shaError, TransportError
 from pytest_k8sha.core.network import api_only
 from pytest_k8sha.core.runtime.unexpected_errors import log_unexpected
 
@@ -91,7 +91,7 @@ class _Handler(BaseHTTPRequestHandler):
     def handle_one_request(self) -> None:
         try:
             super().handle_one_request()
-        except (ConnectionError, HTTPError):
+        except (ConnectionError, TransportError):
             # The program has ended, or the API server has cut a response off, such as a watch when the cluster stops.
             self.close_connection = True
 
@@ -164,7 +164,7 @@ class _Handler(BaseHTTPRequestHandler):
         self.send_header("Transfer-Encoding", "chunked")
         self.end_headers()
         try:
-            for chunk in response.stream(amt=None):
+            for chunk in chunks_of(response, self.path.removeprefix(self._prefix)):
                 if chunk:  # an empty one would end the response
                     self.wfile.write(b"%x\r\n%s\r\n" % (len(chunk), chunk))
                     self.wfile.flush()

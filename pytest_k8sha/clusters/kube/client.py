@@ -460,6 +460,14 @@ def _in_utf8(value: str) -> str:
     return value.encode().decode("latin-1")
 
 
+def chunks_of(response: urllib3.BaseHTTPResponse, path: str) -> Iterator[bytes]:
+    """Yields the body of a relayed GET as it arrives. Raises `TransportError` if it is cut off."""
+    try:
+        yield from response.stream(amt=None)
+    except (urllib3.exceptions.HTTPError, OSError) as error:
+        raise _transport(error, "GET", path) from error
+
+
 def _transport(error: Exception, method: str, path: str) -> TransportError:
     """Classifies a urllib3 or socket error as a kind of `TransportError`."""
     errors = urllib3.exceptions
