@@ -271,6 +271,6 @@ def skipped_subjects(findings: Sequence[Finding]) -> str:
     return "; ".join(parts)
 
 
-def add_table_rows(judge: Judge, name: str, rows: Sequence[Mapping[str, Any]]) -> None:
-    """Like `Judge.table`, but keeps the rows that the table has already."""
-    judge.table(name, [*judge.tables.get(name, []), *rows])
+def add_table_rows(judge: Judge, name: str, rows: Sequence[dict[str, Any]]) -> None:
+    """Appends to a table of `Judge.table`. The rows are not copied, so the caller can fill in a result later."""
+    judge.tables.setdefault(name, []).extend(rows)

@@ -67,8 +67,8 @@ def k8sha(*arguments: object) -> Result:
     ],
 )
 def test_values_are_those_of_pyyaml(text: str) -> None:
-    """Merge keys, tags, scalars and the order of keys are the same as with PyYAML's own constructor."""
-    assert json.dumps(yaml_io.load(text)) == json.dumps(yaml.safe_load(text))
+    """In k8sha's own files, merge keys, tags, scalars and the order of keys are the same as with PyYAML."""
+    assert json.dumps(yaml_io.load(text, scalars="k8sha")) == json.dumps(yaml.safe_load(text))
 
 
 def test_valid_yaml_that_pyyaml_rejects_or_misreads() -> None:
@@ -90,7 +90,7 @@ def test_valid_yaml_that_pyyaml_rejects_or_misreads() -> None:
     ],
 )
 def test_scalars_are_read_by_the_type_of_their_field(text: str, expected: dict[str, Any]) -> None:
-    """Embedded manifests keep the values that kubectl reads."""
+    """A field of any type keeps the values of YAML."""
     assert models.load_text(text, "f", Sample).model_dump(exclude_unset=True) == expected
 
 
