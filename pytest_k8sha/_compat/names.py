@@ -252,6 +252,7 @@ NAMES = {
         "owner_of": "core.kubernetes.owners:owner_of",
         "controller": "core.kubernetes.owners:controller",
     },
+    "core.kubernetes.pod_resources": {"containers": "core.kubernetes.containers:all_containers"},
     "core.kubernetes.quantity": {"spell": "format_quantity"},
     "rules.lint.sources.files": {
         "KUSTOMIZATIONS": "rules.lint.sources.unrendered:KUSTOMIZATIONS",
@@ -1132,6 +1133,9 @@ NAMES = {
         name: f"_compat.check_tables:{name}" for name in ("AVAILABILITY", "SUITES", "TENANCY")
     },
     "rules.permissions": {"READS": "_compat.check_tables:READS"},
+    "rules.workloads.disruptions.budget_arithmetic": {
+        "desired_healthy": "core.kubernetes.disruption_budgets:desired_healthy"
+    },
     "rules.workloads.fixes.rollouts": {
         "is_recreated": "_compat.functions:is_recreated",
         "unavailable": "_compat.functions:unavailable",
@@ -1152,6 +1156,7 @@ NAMES = {
         "REMOVAL_TAINTS": "_compat.system_constants:REMOVAL_TAINTS",
     },
     "rules.workloads.objects": {
+        "budget_selects": "core.kubernetes.disruption_budgets:budget_selects",
         "Object": "core.kubernetes.objects:Object",
         "value_at": "core.kubernetes.objects:value_at",
         "owner_of": "core.kubernetes.owners:owner_of",
@@ -1188,6 +1193,7 @@ NAMES = {
         "claim_names": "rules.workloads.scheduler.volumes:claim_names"
     },
     "rules.workloads.workload": {
+        "long_running": "core.kubernetes.containers:long_running",
         "CONTROLLER_LABELS": "_compat.system_constants:CONTROLLER_LABELS",
         "INJECTED_IMAGE": "systems.istio:INJECTED_IMAGE",
         "MESH_PROXIES": "_compat.system_constants:MESH_PROXIES",

@@ -12,10 +12,11 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.providers.twin import policies
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes import pod_quotas
 from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.selectors import covers
-from pytest_k8sha.rules.workloads.admission import admission_requests, pod_quotas
+from pytest_k8sha.rules.workloads.admission import admission_requests
 from pytest_k8sha.rules.workloads.pod_specs import pod_references
 from pytest_k8sha.rules.workloads.restarts.placement import DEFAULT_SCHEDULERS
 from pytest_k8sha.whatif import stateful_sets

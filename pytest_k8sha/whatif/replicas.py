@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes import taints
+from pytest_k8sha.core.kubernetes import node_affinity, taints
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.objects import (
     group_of,
@@ -24,7 +24,7 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads import operators, owners, unmanaged_pods
 from pytest_k8sha.rules.workloads.cluster_nodes import node_bound_pods, node_roles
 from pytest_k8sha.rules.workloads.model import ZONE, Inventory, Workload
-from pytest_k8sha.rules.workloads.scheduler import node_affinity, volumes
+from pytest_k8sha.rules.workloads.scheduler import volumes
 from pytest_k8sha.rules.workloads.workload import KINDS
 from pytest_k8sha.whatif.control_plane import ControlPlane
 

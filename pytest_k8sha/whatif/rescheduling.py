@@ -7,10 +7,8 @@ from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.core.kubernetes import pod_resources
+from pytest_k8sha.core.kubernetes import node_affinity, pod_quotas, pod_resources
 from pytest_k8sha.core.kubernetes.objects import name_of
-from pytest_k8sha.rules.workloads.admission import pod_quotas
-from pytest_k8sha.rules.workloads.scheduler import node_affinity
 from pytest_k8sha.whatif import stateful_sets, unschedulable
 from pytest_k8sha.whatif.admission import Admission, other_scheduler
 from pytest_k8sha.whatif.outcomes import CAPACITY, Cause, WorkloadEffect

@@ -6,8 +6,8 @@ import re
 from collections.abc import Set as AbstractSet
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes import node_affinity
 from pytest_k8sha.rules.workloads.model import HOST, ZONE
-from pytest_k8sha.rules.workloads.scheduler import node_affinity
 from pytest_k8sha.whatif.outcomes import CAPACITY, Cause
 
 if TYPE_CHECKING:

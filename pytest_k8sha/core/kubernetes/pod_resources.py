@@ -11,6 +11,7 @@ from functools import lru_cache
 from typing import Any
 
 from pytest_k8sha.core.kubernetes import quantity
+from pytest_k8sha.core.kubernetes.containers import is_native_sidecar
 from pytest_k8sha.core.kubernetes.pod_status import long_running_statuses
 
 Amounts = dict[str, Fraction]
@@ -28,11 +29,6 @@ def add(total: Amounts, extra: Mapping[str, Fraction]) -> Amounts:
     for name, value in extra.items():
         total[name] = total[name] + value if name in total else value
     return total
-
-
-def containers(pod_spec: Mapping[str, Any]) -> list[dict[str, Any]]:
-    """The init containers and the app containers."""
-    return [*(pod_spec.get("initContainers") or ()), *(pod_spec.get("containers") or ())]
 
 
 def declared(container: Mapping[str, Any], field: str) -> Amounts:
@@ -105,7 +101,7 @@ def _total(pod_spec: Mapping[str, Any], field: str) -> Amounts:
     running: Amounts = {}
     peaks = []
     for container in pod_spec.get("initContainers") or ():
-        if container.get("restartPolicy") == "Always":
+        if is_native_sidecar(container):
             add(running, declared(container, field))
         else:
             peaks.append(add(declared(container, field), running))

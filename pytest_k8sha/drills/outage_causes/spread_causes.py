@@ -5,12 +5,11 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import NamedTuple
 
-from pytest_k8sha.core.kubernetes import taints
+from pytest_k8sha.core.kubernetes import node_affinity, taints
 from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, labels_of, name_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.rules.workloads.model import Workload
-from pytest_k8sha.rules.workloads.scheduler import node_affinity
 from pytest_k8sha.rules.workloads.scheduler.pod_filters import TermFilter
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import Term, terms_of
 

@@ -14,8 +14,9 @@ from dataclasses import dataclass, field
 
 from pytest_k8sha.clusters.verbs import failures
 from pytest_k8sha.core import commands
-from pytest_k8sha.core.kubernetes import selectors
+from pytest_k8sha.core.kubernetes import node_affinity, selectors
 from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.disruption_budgets import budget_selects
 from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, labels_of, name_of
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated, waiting_reason
@@ -24,8 +25,6 @@ from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.disaster_recovery.continuity.drill_record import Cause
 from pytest_k8sha.drills.outage_causes import spread_causes
-from pytest_k8sha.rules.workloads.objects import budget_selects
-from pytest_k8sha.rules.workloads.scheduler import node_affinity
 
 _KUBELET_MESSAGES = failures.IMAGES | failures.NO_IMAGE | {"CreateContainerConfigError"}
 """The waiting reasons whose message cannot contain the output or the environment of a container."""

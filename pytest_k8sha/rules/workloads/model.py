@@ -11,13 +11,15 @@ from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes import limit_ranges
 from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.containers import long_running
+from pytest_k8sha.core.kubernetes.disruption_budgets import budget_selects
 from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.kubernetes.objects import Object, labels_of, value_at
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
 from pytest_k8sha.core.kubernetes.rollouts import uses_recreate
 from pytest_k8sha.rules.workloads.indexes import Contents, Indexes
-from pytest_k8sha.rules.workloads.objects import age, budget_selects, newest, subject
+from pytest_k8sha.rules.workloads.objects import age, newest, subject
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.rules.workloads.scaling import scale_to_zero, singletons
 from pytest_k8sha.rules.workloads.scheduler.node_filters import NodeFilters
@@ -27,7 +29,7 @@ from pytest_k8sha.rules.workloads.state import (
     is_monitoring_port,
     may_keep_data,
 )
-from pytest_k8sha.rules.workloads.workload import Workload, long_running, ports_of, role_of
+from pytest_k8sha.rules.workloads.workload import Workload, ports_of, role_of
 
 __all__ = [
     "ALONE", "CONTROL_PLANE", "HOST", "OBSERVED", "SINGLE_WORKER", "ZONE",

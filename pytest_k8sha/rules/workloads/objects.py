@@ -7,7 +7,6 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.kubernetes.selectors import selects
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import (
@@ -18,15 +17,6 @@ if TYPE_CHECKING:
 def newest(objects: list[Object]) -> Object:
     """The object that was created last."""
     return max(objects, key=lambda obj: obj["metadata"].get("creationTimestamp", ""))
-
-
-def budget_selects(budget: Mapping[str, Any], pod: Mapping[str, Any]) -> bool:
-    """Whether a PodDisruptionBudget selects a pod, by the metadata of the pod."""
-    if budget["metadata"].get("namespace") != pod.get("namespace"):
-        return False
-
-    selector = (budget.get("spec") or {}).get("selector")
-    return selects(selector, pod.get("labels") or {})
 
 
 def age(moment: str) -> float:

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
+from pytest_k8sha.core.kubernetes.containers import long_running, native_sidecars
 from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, group_of, labels_of
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.model import ObjectRef
@@ -149,7 +150,7 @@ class Workload:
     @property
     def sidecars(self) -> list[Object]:
         """Native sidecars: init containers that keep running."""
-        return long_running({"initContainers": self.pod.get("initContainers")})
+        return native_sidecars(self.pod)
 
     @property
     def default_containers(self) -> list[Object]:
@@ -167,14 +168,6 @@ class Workload:
     @property
     def _template(self) -> Object:
         return self.template or (self.obj.get("spec") or {}).get("template") or {}
-
-
-def long_running(pod_spec: Mapping[str, Any]) -> list[Object]:
-    """The containers and the native sidecars of a pod spec."""
-    sidecars = [
-        c for c in pod_spec.get("initContainers") or [] if c.get("restartPolicy") == "Always"
-    ]
-    return [*(pod_spec.get("containers") or []), *sidecars]
 
 
 def ports_of(containers: Iterable[Mapping[str, Any]]) -> list[Object]:

@@ -8,13 +8,12 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
-from pytest_k8sha.core.kubernetes import taints
+from pytest_k8sha.core.kubernetes import node_affinity, taints
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.extension import Finding, NodeAutoscaler, Object, annotations_of
 from pytest_k8sha.rules.workloads.cluster_nodes import node_roles
 from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import Growth
 from pytest_k8sha.rules.workloads.model import HOST
-from pytest_k8sha.rules.workloads.scheduler import node_affinity
 
 STATUS = "cluster-autoscaler-status"
 TO_BE_DELETED = "ToBeDeletedByClusterAutoscaler"

@@ -8,7 +8,7 @@ from functools import cached_property
 from typing import Any
 
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes import pod_resources, taints
+from pytest_k8sha.core.kubernetes import node_affinity, pod_resources, taints
 from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.extension import (
     Finding,
@@ -21,7 +21,6 @@ from pytest_k8sha.extension import (
 )
 from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import Growth
 from pytest_k8sha.rules.workloads.model import HOST
-from pytest_k8sha.rules.workloads.scheduler import node_affinity
 from pytest_k8sha.systems.karpenter import launches
 
 GROUP = "karpenter.sh"

@@ -6,12 +6,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import changes
-from pytest_k8sha.core.kubernetes import taints
+from pytest_k8sha.core.kubernetes import node_affinity, taints
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.extension import Fix, labels_of, value_at
 from pytest_k8sha.rules.workloads.resource_checks import describe_patch
-from pytest_k8sha.rules.workloads.scheduler import node_affinity
 from pytest_k8sha.suites.availability.stateful.storage import COPIES
 
 if TYPE_CHECKING:

@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes import pod_resources, quantity
 from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.objects import value_at
-from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object

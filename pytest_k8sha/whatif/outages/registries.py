@@ -10,14 +10,13 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.dependencies.graph import parts_of
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.containers import all_containers, long_running
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
-from pytest_k8sha.core.kubernetes.pod_resources import containers
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.workloads import remedies
 from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.rules.workloads.purposes import purposes
 from pytest_k8sha.rules.workloads.restarts.registries import parse
-from pytest_k8sha.rules.workloads.workload import long_running
 from pytest_k8sha.whatif.outages.model import Outage, Running, running, some
 
 if TYPE_CHECKING:
@@ -44,7 +43,7 @@ class Registries:
         """Returns the loss of each registry, first that of the most workloads."""
         users: dict[str, list[Running]] = {}
         for user in workloads:
-            for registry in set(map(_registry, containers(user.pod["spec"]))) - {""}:
+            for registry in set(map(_registry, all_containers(user.pod["spec"]))) - {""}:
                 users.setdefault(registry, []).append(user)
 
         ordered = sorted(users, key=lambda registry: (-len(users[registry]), registry))

@@ -7,8 +7,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.kubernetes.node_affinity import holds
 from pytest_k8sha.core.kubernetes.objects import value_at
-from pytest_k8sha.rules.workloads.scheduler.node_affinity import holds
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object

@@ -10,6 +10,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
@@ -18,7 +19,7 @@ from pytest_k8sha.core.model import Purpose
 from pytest_k8sha.rules.workloads import inventory as inventories
 from pytest_k8sha.rules.workloads.purposes import purposes
 from pytest_k8sha.rules.workloads.state import is_cache
-from pytest_k8sha.rules.workloads.workload import long_running, ports_of
+from pytest_k8sha.rules.workloads.workload import ports_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object

@@ -11,8 +11,8 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes import pod_resources
 from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import annotations_of, value_at
 from pytest_k8sha.disaster_recovery.backup.manifests import tokens
 from pytest_k8sha.disaster_recovery.backup.outcome.state import CLAIM, VOLUME, volume_key
@@ -104,7 +104,7 @@ def _adapt_pod(spec: Object) -> list[str]:
             continue
 
         spec["volumes"].remove(volume)
-        for container in pod_resources.containers(spec):
+        for container in all_containers(spec):
             mounts = container.get("volumeMounts") or ()
             container["volumeMounts"] = [m for m in mounts if m["name"] != volume["name"]]
         notes.append("it gets a new service account token")

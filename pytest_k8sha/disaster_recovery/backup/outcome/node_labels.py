@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from itertools import chain, product
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.rules.workloads.scheduler import node_affinity
+from pytest_k8sha.core.kubernetes import node_affinity
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import required_affinity
 from pytest_k8sha.rules.workloads.scheduler.volumes import affinity_of
 

@@ -17,6 +17,7 @@ from pytest_k8sha.clusters.providers.local.options import LocalOptions
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes import pod_resources
 from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.node_affinity import NODE_NAME
 from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
@@ -30,7 +31,6 @@ from pytest_k8sha.disaster_recovery.backup.outcome.state import (
     volume_key,
 )
 from pytest_k8sha.rules.workloads.model import HOST
-from pytest_k8sha.rules.workloads.scheduler.node_affinity import NODE_NAME
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
-from pytest_k8sha.core.kubernetes.pod_resources import containers
 from pytest_k8sha.core.kubernetes.pod_status import waiting_reason
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.safety.free_text import redact_text
@@ -286,7 +286,7 @@ class RestoreVerdicts:
             port.get("name")
             for pod in self._state.of_kind("Pod", key.namespace)
             if covers(service["spec"].get("selector"), labels_of(pod))
-            for port in ports_of(containers(pod["spec"]))
+            for port in ports_of(all_containers(pod["spec"]))
         }
         targets = [port.get("targetPort") for port in service["spec"].get("ports") or ()]
         return [name for name in targets if isinstance(name, str) and name not in declared]

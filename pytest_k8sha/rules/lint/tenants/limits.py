@@ -13,13 +13,13 @@ from itertools import combinations
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.kubernetes import pod_quotas
 from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
 from pytest_k8sha.core.kubernetes.quantity import is_quantity, parse
 from pytest_k8sha.core.kubernetes.quota_scopes import scopes_of
 from pytest_k8sha.core.kubernetes.versions import pod_security_minor
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
-from pytest_k8sha.rules.workloads.admission import pod_quotas
 from pytest_k8sha.rules.workloads.restarts import next_pods, resource_bounds
 from pytest_k8sha.rules.workloads.restarts.pod_security import violations
 from pytest_k8sha.rules.workloads.workload import Workload

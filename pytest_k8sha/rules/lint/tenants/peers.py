@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.kubernetes.selectors import required_labels, selects
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.relations.paths import Field, find
-from pytest_k8sha.rules.workloads.workload import Workload, long_running
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
     from pytest_k8sha.rules.lint.whole_set import WholeSet
+    from pytest_k8sha.rules.workloads.workload import Workload
 
 PEERS = Rule(
     "LNT-081",

@@ -1,4 +1,4 @@
-"""Whether the API server admits new pods: admission webhooks, sidecar injectors and ResourceQuotas.
+"""Whether the API server admits new pods: admission webhooks and sidecar injectors.
 
-Start with `webhooks`.
+Start with `webhooks`. ResourceQuotas are evaluated in `core/kubernetes/pod_quotas`.
 """

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.kubernetes import pod_resources
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.rules.workloads.admission import admission_requests
 from pytest_k8sha.rules.workloads.admission.admission_requests import NAME_LABEL, Request
@@ -133,7 +133,7 @@ def _judge_port(hook: Hook) -> Iterator[Finding]:
 def _port_names(pods: Iterable[Object]) -> set[str | None]:
     names: set[str | None] = set()
     for pod in pods:
-        names.update(port.get("name") for port in ports_of(pod_resources.containers(pod["spec"])))
+        names.update(port.get("name") for port in ports_of(all_containers(pod["spec"])))
     return names
 
 

@@ -8,11 +8,11 @@ from functools import cached_property
 from itertools import chain, product
 from typing import Any
 
+from pytest_k8sha.core.kubernetes import node_affinity
 from pytest_k8sha.core.kubernetes.objects import Object, labels_of
 from pytest_k8sha.rules.workloads.cluster_nodes import node_bound_pods
 from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import NodeAutoscalers
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory
-from pytest_k8sha.rules.workloads.scheduler import node_affinity
 
 # A nodeSelectorTerm: requirements that a node must all meet.
 Term = list[Mapping[str, Any]]

@@ -1,31 +1,15 @@
-"""The arithmetic of PodDisruptionBudgets, as implemented by the disruption controller."""
+"""How many replicas of workloads a PodDisruptionBudget selects and protects, and which of its fields says so."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core.kubernetes.quantity import scaled
-from pytest_k8sha.rules.workloads.objects import budget_selects
+from pytest_k8sha.core.kubernetes.disruption_budgets import budget_selects, desired_healthy
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.workloads.model import Inventory, Workload
-
-
-def desired_healthy(budget: Mapping[str, Any], expected: int) -> int:
-    """Returns how many of ``expected`` pods must remain available.
-
-    Both percentages round up, so ``maxUnavailable`` allows more disruptions (``getExpectedPodCount`` of the disruption
-    controller). A budget with neither field allows no disruption.
-    """
-    spec = budget.get("spec") or {}
-    if spec.get("maxUnavailable") is not None:
-        return max(0, expected - scaled(spec["maxUnavailable"], expected, up=True))
-    if spec.get("minAvailable") is None:
-        return expected
-
-    return scaled(spec["minAvailable"], expected, up=True)
 
 
 def bound_field(budget: Mapping[str, Any]) -> str:

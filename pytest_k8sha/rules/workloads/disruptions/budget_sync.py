@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.disruption_budgets import needs_scale
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
@@ -14,13 +15,6 @@ from pytest_k8sha.core.safety.free_text import redact_text
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.model import Inventory, Workload
-
-
-def needs_scale(budget: Object) -> bool:
-    """Whether the disruption controller must ask the owners of the pods for their number of replicas."""
-    spec = budget.get("spec") or {}
-    is_percentage = isinstance(spec.get("minAvailable"), str)
-    return is_percentage or spec.get("maxUnavailable") is not None
 
 
 def selected_job(inventory: Inventory, budget: Object, *, running: bool = False) -> str:

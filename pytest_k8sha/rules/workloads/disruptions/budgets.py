@@ -8,6 +8,7 @@ from functools import cache, partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding, ref_of
+from pytest_k8sha.core.kubernetes.disruption_budgets import desired_healthy, needs_scale
 from pytest_k8sha.core.kubernetes.objects import Object, name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.quantity import scaled
@@ -20,7 +21,6 @@ from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import (
     bound,
     bound_field,
     counts,
-    desired_healthy,
     selected_replicas,
 )
 from pytest_k8sha.rules.workloads.disruptions.updates import rollout
@@ -237,7 +237,7 @@ def _judge_daemon_set(
         return None
 
     others = inventory.selected_by(budget) or owners
-    if not budget_sync.needs_scale(budget):
+    if not needs_scale(budget):
         reason = f"a drain does not evict the pods of {daemon_set}"
         return None if others else Finding.not_applicable(budget, reason)
 
@@ -275,7 +275,7 @@ def _judge_budget(
         return Finding.skipped(budget, "it matches the pods of no workload (see AVL-SEL-001)")
 
     reason = budget_sync.sync_failure(inventory, budget, workloads)
-    if not reason and later_job and budget_sync.needs_scale(budget):
+    if not reason and later_job and needs_scale(budget):
         reason = f"whenever {later_job} runs, it also selects the pods of a Job, which has no scale subresource"
     if reason:
         return _report_sync_failure(budget, workloads or owners, reason)

@@ -7,13 +7,11 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.fix import Change, Fix
+from pytest_k8sha.core.kubernetes.disruption_budgets import desired_healthy
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.rollouts import max_unavailable
-from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import (
-    desired_healthy,
-    selected_replicas,
-)
+from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import selected_replicas
 from pytest_k8sha.rules.workloads.fixes import rollouts
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable, per_workload, replacing
 from pytest_k8sha.rules.workloads.objects import subject

@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.fix import Change, Fix
+from pytest_k8sha.core.kubernetes.disruption_budgets import desired_healthy
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.core.kubernetes.rollouts import max_unavailable, uses_recreate
-from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import desired_healthy
 from pytest_k8sha.rules.workloads.fixes import disruption_budgets, rollouts, spreading
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable, per_workload
 from pytest_k8sha.rules.workloads.fixes.spreading import REPLICAS

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.fix import Change, Fix
-from pytest_k8sha.core.kubernetes import pod_resources
 from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.containers import all_containers, long_running
 from pytest_k8sha.core.kubernetes.image_names import image_of
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.quantity import scaled
@@ -25,7 +25,6 @@ from pytest_k8sha.rules.workloads.scaling import shared_claims, singletons
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import terms_of
 from pytest_k8sha.rules.workloads.scheduler.volumes import access_modes, claim_names, find_claim
 from pytest_k8sha.rules.workloads.state import DATA_PORTS, may_keep_data
-from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
@@ -121,7 +120,7 @@ def _declares_quota_resources(planner: Planner, workload: Workload) -> bool:
         if any(resource in defaults[key] for key in parts):
             continue
 
-        for container in pod_resources.containers(workload.pod):
+        for container in all_containers(workload.pod):
             if not any(value_at(container, f"resources.{key}.{resource}") for key in parts):
                 return False
     return True

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.selectors import required_labels
 from pytest_k8sha.rules.workloads.fixes import disruption_budgets
@@ -15,7 +16,7 @@ from pytest_k8sha.rules.workloads.model import Inventory, Workload
 from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.rules.workloads.pod_specs.container_probes import distinct_probes, probes
 from pytest_k8sha.rules.workloads.pod_specs.container_shutdown import shutdown
-from pytest_k8sha.rules.workloads.workload import long_running, ports_of
+from pytest_k8sha.rules.workloads.workload import ports_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding

@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.core.kubernetes import selectors
+from pytest_k8sha.core.kubernetes import node_affinity, selectors
 from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
 from pytest_k8sha.core.kubernetes.label_index import SelectorIndex
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of
@@ -27,7 +27,6 @@ from pytest_k8sha.rules.workloads.health.state import (
 )
 from pytest_k8sha.rules.workloads.health.symptom import MESSAGE_LENGTH, Symptom, quote
 from pytest_k8sha.rules.workloads.inventory import YOUNG
-from pytest_k8sha.rules.workloads.scheduler import node_affinity
 from pytest_k8sha.rules.workloads.scheduler.node_filters import NodeFilters, NodeNames
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import required_affinity
 from pytest_k8sha.rules.workloads.unmanaged_pods import runs_to_completion

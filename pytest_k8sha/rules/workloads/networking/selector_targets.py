@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.finding import Finding, ref_of
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.label_index import LabelIndex
 from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.kubernetes.selectors import required_labels, text
@@ -26,7 +27,7 @@ from pytest_k8sha.rules.workloads.pod_placement import affinity_targets
 from pytest_k8sha.rules.workloads.pod_specs.job_templates import can_list_jobs, job_templates
 from pytest_k8sha.rules.workloads.results import code_of
 from pytest_k8sha.rules.workloads.state import is_metrics_port
-from pytest_k8sha.rules.workloads.workload import long_running, ports_of
+from pytest_k8sha.rules.workloads.workload import ports_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object

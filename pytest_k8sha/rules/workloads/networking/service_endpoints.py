@@ -8,13 +8,14 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.dependencies.settings import config_map_names
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.rules.workloads import remedies
 from pytest_k8sha.rules.workloads.pod_specs import ports
 from pytest_k8sha.rules.workloads.pod_specs.container_fields import is_placeholder
 from pytest_k8sha.rules.workloads.results import uncertain
 from pytest_k8sha.rules.workloads.state import is_metrics_port, is_monitoring_port
-from pytest_k8sha.rules.workloads.workload import long_running, ports_of
+from pytest_k8sha.rules.workloads.workload import ports_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass
 
+from pytest_k8sha.core.kubernetes import node_affinity
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Workload
-from pytest_k8sha.rules.workloads.scheduler import node_affinity
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import (
     CONSTRAINTS,
     self_selecting_keys,

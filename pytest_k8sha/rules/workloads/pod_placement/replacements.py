@@ -10,6 +10,7 @@ from functools import cache, partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes import node_affinity
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.taints import tolerates
 from pytest_k8sha.core.text import listed
@@ -20,7 +21,6 @@ from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.model import HOST, PLACEHOLDER, ZONE, Inventory, Workload
 from pytest_k8sha.rules.workloads.pod_placement.confinement import POD, confinement
 from pytest_k8sha.rules.workloads.remedies import for_any_kind
-from pytest_k8sha.rules.workloads.scheduler import node_affinity
 from pytest_k8sha.rules.workloads.scheduler.search import Obstacle, Scheduling
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import CONSTRAINTS, Term, terms_of
 from pytest_k8sha.rules.workloads.scheduler.topology import PLACES, REHEARSE, Topology

@@ -7,9 +7,9 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.workloads.admission.injectors import by_placeholder_image
-from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object

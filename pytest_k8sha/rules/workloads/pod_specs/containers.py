@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes import quantity
+from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.image_names import split_image
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import remedies, unmanaged_pods
@@ -23,7 +24,6 @@ from pytest_k8sha.rules.workloads.pod_specs.container_fields import (
 from pytest_k8sha.rules.workloads.pod_specs.container_probes import distinct_probes, probes
 from pytest_k8sha.rules.workloads.pod_specs.container_shutdown import pre_stop_seconds, shutdown
 from pytest_k8sha.rules.workloads.results import code_of
-from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object

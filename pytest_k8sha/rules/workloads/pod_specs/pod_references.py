@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
-from pytest_k8sha.core.kubernetes import pod_resources
+from pytest_k8sha.core.kubernetes.containers import all_containers
 
 CLUSTER_SCOPED = frozenset({"PriorityClass", "RuntimeClass", "CSIDriver"})
 
@@ -45,7 +45,7 @@ def _references(spec: Mapping[str, Any]) -> Iterator[Reference]:
         yield Reference("ResourceClaimTemplate", claim.get("resourceClaimTemplateName", ""))
 
     mounted: set[str] = set()
-    for container in pod_resources.containers(spec):
+    for container in all_containers(spec):
         mounted.update(
             use["name"]
             for field in ("volumeMounts", "volumeDevices")

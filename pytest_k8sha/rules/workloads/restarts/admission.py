@@ -16,9 +16,10 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock, commands
 from pytest_k8sha.core.errors import ApiError, Inconclusive
+from pytest_k8sha.core.kubernetes import pod_quotas
 from pytest_k8sha.core.kubernetes.objects import Object, labels_of, value_at
 from pytest_k8sha.core.kubernetes.versions import pod_security_minor
-from pytest_k8sha.rules.workloads.admission import admission_requests, match_conditions, pod_quotas
+from pytest_k8sha.rules.workloads.admission import admission_requests, match_conditions
 from pytest_k8sha.rules.workloads.objects import age, newest
 from pytest_k8sha.rules.workloads.restarts import pod_security, resource_bounds
 

@@ -14,9 +14,9 @@ from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import Object, labels_of, value_at
 from pytest_k8sha.core.kubernetes.owners import controller
-from pytest_k8sha.core.kubernetes.pod_resources import containers
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.model import ObjectRef
@@ -228,7 +228,7 @@ def _settings(spec: Object) -> str:
     return str(
         [
             container.get(field)
-            for container in containers(spec)
+            for container in all_containers(spec)
             for field in ("command", "args", "env")
         ]
     )

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import Object, labels_of, value_at
-from pytest_k8sha.core.kubernetes.pod_resources import containers
 from pytest_k8sha.rules.workloads.restarts.pod_security import SYSCTLS_SINCE
 
 _OS = "kubernetes.io/os"
@@ -36,7 +36,7 @@ def rejections(owner: object, pod: Object, nodes: Iterable[Object]) -> Iterator[
 
     spec = pod["spec"]
     context = pod["spec"].get("securityContext") or {}
-    for container in containers(spec):
+    for container in all_containers(spec):
         effective = {**context, **(container.get("securityContext") or {})}
         if effective.get("runAsNonRoot") and effective.get("runAsUser") == 0:
             reason = f"container {container['name']} has runAsNonRoot: true and runAsUser: 0"

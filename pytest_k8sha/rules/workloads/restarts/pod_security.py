@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, value_at
-from pytest_k8sha.core.kubernetes.pod_resources import containers
 
 _CAPABILITIES = {
     "AUDIT_WRITE", "CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "KILL", "MKNOD", "NET_BIND_SERVICE", "SETFCAP",
@@ -63,7 +63,7 @@ def violations(pod: Object, level: str, minor: int) -> list[str]:
         *_pod(pod, minor, restricted=restricted),
         *_context(spec, spec, minor, restricted=restricted),
     ]
-    for container in containers(spec):
+    for container in all_containers(spec):
         requirements = [
             *_context(container, spec, minor, restricted=restricted),
             *_baseline_container(container, minor),

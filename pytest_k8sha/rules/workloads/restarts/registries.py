@@ -12,8 +12,8 @@ from urllib.parse import urlencode, urlsplit
 from pytest_k8sha.clusters.kube.transport.proxies import proxy_of
 from pytest_k8sha.core import clock, commands
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.image_names import DOCKER_HUB, canonical_registry, split_image
-from pytest_k8sha.core.kubernetes.pod_resources import containers
 from pytest_k8sha.core.network import http_request
 from pytest_k8sha.core.wait import parallel_map
 
@@ -70,7 +70,7 @@ def read_credentials(path: Path) -> dict[str, str]:
 
 
 def _pulled_images(pod: NextPod) -> list[str]:
-    pulling = [c for c in containers(pod.spec) if c.get("imagePullPolicy") != "Never"]
+    pulling = [c for c in all_containers(pod.spec) if c.get("imagePullPolicy") != "Never"]
     return sorted({container.get("image", "") for container in pulling})
 
 

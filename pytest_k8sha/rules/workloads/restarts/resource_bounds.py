@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from pytest_k8sha.core.kubernetes import pod_resources
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.core.kubernetes.pod_resources import Amounts, amounts, declared, show
 
@@ -21,7 +22,7 @@ def violations(limit_range: Object, spec: Object) -> Iterator[str]:
                 pod_resources.limits(without_overhead),
             )
         elif item.get("type") == "Container":
-            for container in pod_resources.containers(spec):
+            for container in all_containers(spec):
                 yield from _bounds(
                     item,
                     f"container {container['name']}",

@@ -8,7 +8,7 @@ Each filter is written once:
 
 | plugin of the scheduler | module |
 |---|---|
-| NodeAffinity | `node_affinity` |
+| NodeAffinity | `core/kubernetes/node_affinity` |
 | TaintToleration | `taints` |
 | NodeName, NodeUnschedulable, and the two above for all nodes at once | `node_filters` |
 | VolumeBinding, VolumeZone, VolumeRestrictions | `volumes` |

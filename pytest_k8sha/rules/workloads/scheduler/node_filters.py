@@ -7,9 +7,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cached_property
 from typing import Any
 
-from pytest_k8sha.core.kubernetes import taints
+from pytest_k8sha.core.kubernetes import node_affinity, taints
 from pytest_k8sha.core.kubernetes.objects import Object, labels_of, value_at
-from pytest_k8sha.rules.workloads.scheduler import node_affinity
 
 NodeNames = frozenset[str]
 TaintPredicate = Callable[[Mapping[str, Any]], bool]

@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections.abc import Hashable
 from functools import cache, cached_property
 
+from pytest_k8sha.core.kubernetes import node_affinity
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import NodeAutoscalers
 from pytest_k8sha.rules.workloads.cluster_nodes.node_lifecycle import is_temporary
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
-from pytest_k8sha.rules.workloads.scheduler import node_affinity
 from pytest_k8sha.rules.workloads.scheduler.pod_filters import OtherPods
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import Term, required_affinity
 from pytest_k8sha.rules.workloads.scheduler.volumes import (

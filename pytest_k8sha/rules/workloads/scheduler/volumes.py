@@ -6,9 +6,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes import node_affinity
 from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
 from pytest_k8sha.rules.workloads.model import ZONE
-from pytest_k8sha.rules.workloads.scheduler import node_affinity
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object

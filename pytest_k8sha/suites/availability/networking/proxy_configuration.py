@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import SystemAbsent
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.lint.engine.finding import severity_of, source_of
 from pytest_k8sha.rules.lint.for_systems import text_files
 from pytest_k8sha.rules.lint.sources import skipped
 from pytest_k8sha.rules.workloads.results import code_of
-from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:
     import re

@@ -11,13 +11,13 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.pod_status import long_running_statuses
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.rules.usage.figures import Figure
 from pytest_k8sha.rules.workloads.admission.injectors import proxy_names
 from pytest_k8sha.rules.workloads.cluster_nodes.node_roles import is_static
-from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object

@@ -10,10 +10,10 @@ from pytest_k8sha.clusters.providers.local import nodes as local_nodes
 from pytest_k8sha.clusters.providers.local.options import LocalOptions
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes import node_affinity
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.model import Impact, nonce
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.workloads.scheduler import node_affinity
 from pytest_k8sha.systems.helm.releases.objects import ReleaseObjects, pod_template
 
 if TYPE_CHECKING:

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
-from pytest_k8sha.core.kubernetes import pod_resources
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.kubernetes.selectors import covers
@@ -174,7 +174,7 @@ def _served_ports(service: Object, state: State) -> set[int]:
             continue
 
         names = set()
-        for container in pod_resources.containers(pod["spec"]):
+        for container in all_containers(pod["spec"]):
             names |= {port.get("name") for port in container.get("ports") or ()}
 
         # A number reaches every pod. A name reaches only the pods that declare it.

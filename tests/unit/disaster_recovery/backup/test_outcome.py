@@ -8,6 +8,7 @@ import pytest
 
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.node_affinity import requiring
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.disaster_recovery.backup.outcome import waiting
@@ -16,7 +17,6 @@ from pytest_k8sha.disaster_recovery.backup.outcome.state import RestoredState
 from pytest_k8sha.disaster_recovery.backup.outcome.verdicts import RestoreTarget, RestoreVerdicts
 from pytest_k8sha.drills.context import StepOutcome
 from pytest_k8sha.drills.step_kinds.restore_outcome import with_findings
-from pytest_k8sha.rules.workloads.scheduler.node_affinity import requiring
 from tests.restore_objects import by_key, claim, manifest, results, service, volume, workload
 
 READY = {"type": "Ready", "status": "True"}

@@ -6,10 +6,10 @@ import random
 
 import pytest
 
-from pytest_k8sha.core.kubernetes import taints
+from pytest_k8sha.core.kubernetes import node_affinity, taints
 from pytest_k8sha.rules.workloads.cluster_nodes.node_lifecycle import is_temporary
 from pytest_k8sha.rules.workloads.model import HOST, ZONE
-from pytest_k8sha.rules.workloads.scheduler import node_affinity, volumes
+from pytest_k8sha.rules.workloads.scheduler import volumes
 from pytest_k8sha.rules.workloads.scheduler.node_filters import NodeFilters
 from tests.unit.workload_sample import inventory, nodes, workload
 

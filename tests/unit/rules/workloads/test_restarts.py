@@ -15,10 +15,9 @@ from click.testing import CliRunner
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.core.errors import ApiError, Inconclusive
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.kubernetes import pod_resources
+from pytest_k8sha.core.kubernetes import pod_quotas, pod_resources
 from pytest_k8sha.core.kubernetes.patches import merge
 from pytest_k8sha.rules.workloads import owners
-from pytest_k8sha.rules.workloads.admission import pod_quotas
 from pytest_k8sha.rules.workloads.admission.webhooks import Hook
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
 from pytest_k8sha.rules.workloads.pod_specs.pod_references import references

@@ -14,12 +14,12 @@ from pytest_k8sha.clusters.dependencies.routes import GATEWAY_API, ROUTE_KINDS, 
 from pytest_k8sha.clusters.dependencies.services import Services
 from pytest_k8sha.clusters.dependencies.settings import disabled_prefixes
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.tenancy.network.calls.network import Endpoint
 from pytest_k8sha.rules.workloads.networking import ingresses
 from pytest_k8sha.rules.workloads.networking.unresolved_addresses import place_of
-from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.edges import Edge

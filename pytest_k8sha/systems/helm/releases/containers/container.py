@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes import pod_resources
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.systems.helm.releases.pod_failures import PodFailure
 
@@ -61,7 +61,7 @@ def containers_of(workload: Key, pods: list[Object]) -> list[Container]:
     """Returns the containers that have a status. The init containers of each pod come first."""
     containers = []
     for pod in pods:
-        specs = {spec["name"]: dict(spec) for spec in pod_resources.containers(pod["spec"])}
+        specs = {spec["name"]: dict(spec) for spec in all_containers(pod["spec"])}
         for field in ("initContainerStatuses", "containerStatuses"):
             for status in value_at(pod, f"status.{field}") or ():
                 containers.append(Container(workload, pod, specs[status["name"]], status))

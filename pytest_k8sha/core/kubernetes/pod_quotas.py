@@ -10,6 +10,7 @@ from fractions import Fraction
 from typing import Any, NamedTuple
 
 from pytest_k8sha.core.kubernetes import pod_resources
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 
 _COMPUTE = ("cpu", "memory")
@@ -111,7 +112,7 @@ def _undeclared(hard: Iterable[str], spec: Mapping[str, Any]) -> str:
     for resource in sorted(hard):
         field, _, name = resource.rpartition(".")
         if name in _COMPUTE and field in {"", "requests", "limits"}:
-            for container in pod_resources.containers(spec):
+            for container in all_containers(spec):
                 if name not in pod_resources.declared(container, field or "requests"):
                     return f"{field or 'requests'}.{name}, which container {container.get('name')} does not set"
     return ""
@@ -144,7 +145,7 @@ def _matches(scope: Mapping[str, Any], spec: Mapping[str, Any]) -> bool:
 
 def _is_best_effort(spec: Mapping[str, Any]) -> bool:
     """Whether neither the pod nor a container has a request or a limit for CPU or memory."""
-    for part in (spec, *pod_resources.containers(spec)):
+    for part in (spec, *all_containers(spec)):
         for field in ("requests", "limits"):
             amounts = pod_resources.declared(part, field)
             if any(amounts.get(resource) for resource in _COMPUTE):

@@ -1,0 +1,43 @@
+"""Which pods a PodDisruptionBudget selects, and how many of them must stay available.
+
+The rules are those of the disruption controller (kubernetes/kubernetes, pkg/controller/disruption/disruption.go).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from pytest_k8sha.core.kubernetes.quantity import scaled
+from pytest_k8sha.core.kubernetes.selectors import selects
+
+
+def budget_selects(budget: Mapping[str, Any], pod: Mapping[str, Any]) -> bool:
+    """Whether a PodDisruptionBudget selects a pod, by the metadata of the pod."""
+    if budget["metadata"].get("namespace") != pod.get("namespace"):
+        return False
+
+    selector = (budget.get("spec") or {}).get("selector")
+    return selects(selector, pod.get("labels") or {})
+
+
+def desired_healthy(budget: Mapping[str, Any], expected: int) -> int:
+    """Returns how many of ``expected`` pods must remain available.
+
+    Both percentages round up, so ``maxUnavailable`` allows more disruptions (``getExpectedPodCount`` of the disruption
+    controller). A budget with neither field allows no disruption.
+    """
+    spec = budget.get("spec") or {}
+    if spec.get("maxUnavailable") is not None:
+        return max(0, expected - scaled(spec["maxUnavailable"], expected, up=True))
+    if spec.get("minAvailable") is None:
+        return expected
+
+    return scaled(spec["minAvailable"], expected, up=True)
+
+
+def needs_scale(budget: Mapping[str, Any]) -> bool:
+    """Whether the disruption controller must ask the owners of the pods for their number of replicas."""
+    spec = budget.get("spec") or {}
+    is_percentage = isinstance(spec.get("minAvailable"), str)
+    return is_percentage or spec.get("maxUnavailable") is not None
