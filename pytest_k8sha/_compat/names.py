@@ -151,7 +151,13 @@ NAMES = {
     "clusters.verbs.port_forward": {"PATIENCE": "CONNECT_TIMEOUT"},
     "clusters.verbs.conditions": {"is_outdated": "core.kubernetes.conditions:is_outdated"},
     "clusters.verbs.images": {"repository": "_compat.functions:repository"},
+    "clusters.verbs.failures": {
+        "CANNOT_START": "core.kubernetes.pod_status:CANNOT_START",
+        "NO_IMAGE": "core.kubernetes.pod_status:PERMANENT_IMAGE_ERRORS",
+        "IMAGES": "core.kubernetes.pod_status:PULL_ERRORS",
+    },
     "clusters.verbs.pods": {
+        "HASH": "core.kubernetes.owners:TEMPLATE_HASH",
         "condition": "core.kubernetes.conditions:condition",
         "is_ready": "core.kubernetes.pod_status:is_serving",
     },
@@ -618,6 +624,7 @@ NAMES = {
         "unhealthy_target_refused": "suites.failover.switchover:unhealthy_target_refused",
     },
     "suites.restore.backup_cronjobs": {
+        "ended": "core.kubernetes.conditions:finished_condition",
         "Object": "core.kubernetes.objects:Object",
         "OFTEN": "MIN_SCHEDULE_INTERVAL",
         "wanted": "plans_to_check",
@@ -1039,7 +1046,9 @@ NAMES = {
         "ways_of": "pod_connections",
     },
     "rules.tenancy.network.tenant_connections": {
-        "NO_NETWORK_POLICY": "_compat.constants:NO_NETWORK_POLICY"
+        "HASH": "core.kubernetes.owners:TEMPLATE_HASH",
+        "controller_name": "core.kubernetes.owners:controller_name",
+        "NO_NETWORK_POLICY": "_compat.constants:NO_NETWORK_POLICY",
     },
     "suites.tenancy.network_isolation.timing": {
         "MOST": "MAX_TIMED_POLICIES",
@@ -1084,6 +1093,9 @@ NAMES = {
     "rules.workloads.admission.webhooks": {"Object": "core.kubernetes.objects:Object"},
     "rules.workloads.state": {"program_of": "core.kubernetes.image_names:program_of"},
     "rules.workloads.unmanaged_pods": {"groups": "_compat.functions:unmanaged_groups"},
+    "rules.workloads.cluster_nodes.node_roles": {
+        "is_static": "core.kubernetes.owners:is_mirror_pod"
+    },
     "rules.workloads.conflicts": {"LONG_PAUSE": "systems.argo_rollouts.workload_kinds:LONG_PAUSE"},
     "rules.workloads.pod_specs.containers": {
         "image_tag": "_compat.functions:image_tag",
@@ -1155,6 +1167,9 @@ NAMES = {
         "JOINING_TAINTS": "_compat.system_constants:JOINING_TAINTS",
         "REMOVAL_TAINTS": "_compat.system_constants:REMOVAL_TAINTS",
     },
+    "rules.workloads.node_pools.generations": {
+        "is_cordoned": "core.kubernetes.node_status:is_cordoned"
+    },
     "rules.workloads.objects": {
         "budget_selects": "core.kubernetes.disruption_budgets:budget_selects",
         "Object": "core.kubernetes.objects:Object",
@@ -1178,6 +1193,7 @@ NAMES = {
         "STRIMZI_POD_SET": "systems.strimzi.workload_operators:STRIMZI_POD_SET",
         "TEMPORARY_LABELS": "_compat.system_constants:TEMPORARY_LABELS",
     },
+    "rules.workloads.pod_specs.images": {"REASONS": "core.kubernetes.pod_status:IMAGE_ERRORS"},
     "rules.workloads.references": {"IDLE": "rules.workloads.scaling.autoscalers:IDLE"},
     "rules.workloads.scaling.scale_to_zero": {
         "AutoscalerProblem": "_compat.results:AutoscalerProblem",

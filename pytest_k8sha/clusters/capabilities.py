@@ -39,6 +39,7 @@ from pytest_k8sha.core.errors import (
     UsageError,
     WaitTimeout,
 )
+from pytest_k8sha.core.kubernetes.node_status import is_cordoned
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import eventually
 
@@ -227,7 +228,7 @@ def _nodes(client: Client, capabilities: Capabilities) -> None:
     with suppress(KindNotServed):
         nodes = client.resource("v1", "Node").list()
 
-    usable = [n for n in nodes if not n.get("spec", {}).get("unschedulable")]
+    usable = [n for n in nodes if not is_cordoned(n)]
     zones = {n["metadata"].get("labels", {}).get(ZONE) for n in usable} - {None}
     simulated = [n for n in nodes if is_simulated(n)]
     capabilities.counts.update(nodes=len(usable), zones=len(zones))

@@ -36,6 +36,7 @@ from pytest_k8sha.core.errors import (
     UsageError,
     WaitTimeout,
 )
+from pytest_k8sha.core.kubernetes.conditions import true_conditions
 from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import METADATA_SERVICE, NOWHERE, Impact, ObjectRef, Run, nonce
@@ -588,8 +589,7 @@ class Cluster(
             print(cluster.remains(name))
         """
         namespace_object = self.resource("v1", "Namespace").find(namespace) or {}
-        conditions = namespace_object.get("status", {}).get("conditions") or []
-        messages = [c.get("message", "") for c in conditions if c.get("status") == "True"]
+        messages = [c.get("message", "") for c in true_conditions(namespace_object)]
         if any(messages):
             return "; ".join(filter(None, messages))
 

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.verbs.failures import in_crash_loop
 from pytest_k8sha.core.errors import K8shaError, WaitTimeout
-from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.conditions import conditions_of, is_ready
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_status import container_statuses, waiting_reason
 from pytest_k8sha.core.wait import eventually
@@ -208,9 +208,7 @@ def start_failure(pod: Mapping[str, Any]) -> str:
 def status_summary(pod: Mapping[str, Any]) -> str:
     """Returns the pod's phase and the messages of its conditions that are not true, in at most 300 characters."""
     status = pod.get("status") or {}
-    messages = [
-        c.get("message", "") for c in status.get("conditions") or [] if c.get("status") != "True"
-    ]
+    messages = [c.get("message", "") for c in conditions_of(pod) if c.get("status") != "True"]
     return "; ".join(filter(None, [status.get("phase", ""), *messages]))[:300]
 
 

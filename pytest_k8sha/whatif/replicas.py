@@ -11,6 +11,7 @@ from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes import node_affinity, taints
 from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.node_status import is_schedulable
 from pytest_k8sha.core.kubernetes.objects import (
     group_of,
     is_being_deleted,
@@ -18,11 +19,11 @@ from pytest_k8sha.core.kubernetes.objects import (
     name_of,
     value_at,
 )
-from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.owners import is_mirror_pod, owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads import operators, owners, unmanaged_pods
-from pytest_k8sha.rules.workloads.cluster_nodes import node_bound_pods, node_roles
+from pytest_k8sha.rules.workloads.cluster_nodes import node_bound_pods
 from pytest_k8sha.rules.workloads.model import ZONE, Inventory, Workload
 from pytest_k8sha.rules.workloads.scheduler import volumes
 from pytest_k8sha.rules.workloads.workload import KINDS
@@ -92,11 +93,7 @@ class Replica:
         """Whether it never moves to another existing node, and a rehearsed drain leaves it in place."""
         if self.returns_to_node:
             return False
-        return (
-            node_roles.is_static(self.pod)
-            or "DaemonSet" in self.controller
-            or bool(self.skip_reason)
-        )
+        return is_mirror_pod(self.pod) or "DaemonSet" in self.controller or bool(self.skip_reason)
 
     @cached_property
     def node_bound(self) -> node_bound_pods.NodeBoundPods | None:
@@ -213,7 +210,7 @@ def _inventory(snapshot: ClusterSnapshot) -> Inventory:
     schedulable = []
     others = []
     for node in snapshot["nodes"]:
-        if is_ready(node) and not value_at(node, "spec.unschedulable"):
+        if is_schedulable(node):
             schedulable.append(node)
         else:
             others.append(node)

@@ -11,7 +11,7 @@ from pytest_k8sha.clusters.usage.model import ControlPlaneUsage
 from pytest_k8sha.core.errors import ApiError, KindNotServed, RequestError
 from pytest_k8sha.core.kubernetes.flags import command_line, flag_value
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
-from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.owners import is_mirror_pod
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
@@ -65,7 +65,7 @@ def _etcd_size(lists: Snapshot) -> tuple[float | None, str]:
 
 def _etcd_quota(pods: list[Object]) -> float | None:
     """Returns the smallest quota of the members that are static pods and are configured by flags."""
-    static = [pod for pod in pods if owner_of(pod).get("kind") == "Node"]
+    static = [pod for pod in pods if is_mirror_pod(pod)]
     quotas = []
     for value in _flag_values(static, "etcd-", "--quota-backend-bytes"):
         digits = re.match(r"\d{1,18}", value)

@@ -11,8 +11,14 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.verbs import custom_readiness, jsonpath, partial_objects
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.kubernetes import rollouts
-from pytest_k8sha.core.kubernetes.conditions import condition, is_outdated, is_ready
-from pytest_k8sha.core.kubernetes.objects import group_of
+from pytest_k8sha.core.kubernetes.conditions import (
+    condition,
+    conditions_of,
+    is_condition_true,
+    is_outdated,
+    is_ready,
+)
+from pytest_k8sha.core.kubernetes.objects import group_of, is_being_deleted
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -168,7 +174,7 @@ def _conditional(name: str, status: str) -> Goal:
 
         current = condition(obj, name)
         if not current:
-            types = [str(c.get("type")) for c in (obj.get("status") or {}).get("conditions") or []]
+            types = [str(c.get("type")) for c in conditions_of(obj)]
             return (
                 False,
                 f"it has no condition {name} (its conditions: {', '.join(types) or 'none'})",
@@ -215,7 +221,7 @@ def _field(path: str, expected: str | None) -> Goal:
 def _remains(obj: Object) -> str:
     """Describes why an object still exists."""
     finalizers = ", ".join(obj["metadata"].get("finalizers") or [])
-    if not obj["metadata"].get("deletionTimestamp"):
+    if not is_being_deleted(obj):
         return "it exists, and its deletion was not requested"
     if finalizers:
         return f"it waits for its finalizers {finalizers}"
@@ -248,7 +254,7 @@ def readiness(obj: Object) -> Judgement:
         case "Job":
             counts = {name: status.get(name) or 0 for name in ("active", "succeeded", "failed")}
             state = ", ".join(f"{count} {name}" for name, count in counts.items())
-            return condition(obj, "Complete").get("status") == "True", f"its pods: {state}"
+            return is_condition_true(obj, "Complete"), f"its pods: {state}"
         case "PersistentVolumeClaim" | "Namespace":
             phase = status.get("phase")
             return phase in {"Bound", "Active"}, f"its phase is {phase}"

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.simulated_nodes import require_real_node
 from pytest_k8sha.clusters.verbs.images import containers
 from pytest_k8sha.core.errors import K8shaError, NodesSimulated, UsageError
+from pytest_k8sha.core.kubernetes.pod_status import all_container_statuses
 from pytest_k8sha.core.safety.secret_masks import Masks
 
 if TYPE_CHECKING:
@@ -22,11 +23,7 @@ _LONGEST = 300
 def containers_of(pod: Object, name: str = "", *, restarted: bool = False) -> list[str]:
     """Returns the started containers of a pod, init containers first, or only the named one. With ``restarted``,
     returns only those that have restarted."""
-    status = pod.get("status") or {}
-    statuses = [
-        *(status.get("initContainerStatuses") or []),
-        *(status.get("containerStatuses") or []),
-    ]
+    statuses = all_container_statuses(pod)
     started = [
         s
         for s in statuses

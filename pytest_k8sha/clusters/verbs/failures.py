@@ -11,7 +11,15 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.kubernetes.conditions import condition
 from pytest_k8sha.core.kubernetes.image_names import split_image
 from pytest_k8sha.core.kubernetes.objects import annotations_of, is_being_deleted
-from pytest_k8sha.core.kubernetes.pod_status import container_statuses, is_serving, is_terminated
+from pytest_k8sha.core.kubernetes.owners import owner_references
+from pytest_k8sha.core.kubernetes.pod_status import (
+    IMAGE_ERRORS,
+    PERMANENT_IMAGE_ERRORS,
+    all_container_statuses,
+    container_statuses,
+    is_serving,
+    is_terminated,
+)
 from pytest_k8sha.core.kubernetes.rollouts import max_unavailable, replica_counts, uses_recreate
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 
@@ -27,12 +35,6 @@ SETTLED = 5.0
 BACK_OFF_RESET = 600.0
 """Seconds without a crash after which the kubelet resets a container's restart backoff."""
 
-IMAGES = frozenset({"ErrImagePull", "ImagePullBackOff", "RegistryUnavailable", "ImageInspectError"})
-"""The reasons for which a container waits for its image (``pkg/kubelet/images/types.go``). The two below are
-permanent."""
-NO_IMAGE = frozenset({"ErrImageNeverPull", "InvalidImageName"})
-CANNOT_START = IMAGES | NO_IMAGE | {"CreateContainerConfigError", "CreateContainerError"}
-"""The reasons of a waiting container that the kubelet cannot create."""
 
 _REFUSED = re.compile(
     "not found|does not exist|denied|unauthorized|authorization failed|manifest unknown|no match for platform",
@@ -97,12 +99,11 @@ def _of_pod(pod: Object, neighbours: list[Object], events: list[Object]) -> Iter
         for spec in pod["spec"].get(key) or []:
             specs[spec["name"]] = spec
 
-    for key in ("initContainerStatuses", "containerStatuses"):
-        for container in status.get(key) or []:
-            spec = specs.get(container["name"], {})
-            failure = _of_container(pod, spec, container, neighbours, events)
-            if failure:
-                yield failure
+    for container in all_container_statuses(pod):
+        spec = specs.get(container["name"], {})
+        failure = _of_container(pod, spec, container, neighbours, events)
+        if failure:
+            yield failure
 
 
 def _name(pod: Object) -> str:
@@ -124,12 +125,12 @@ def _of_container(
     name = status["name"]
     subject = f"{_name(pod)}, container {name}"
 
-    if reason in IMAGES | NO_IMAGE:
+    if reason in IMAGE_ERRORS:
         # Kubelets before 1.32 do not repeat the cause.
         if reason == "ImagePullBackOff" and ": " not in message:
             message = _last_event(events, pod, "Failed", "pull image") or message
 
-        is_permanent = reason in NO_IMAGE or _REFUSED.search(message)
+        is_permanent = reason in PERMANENT_IMAGE_ERRORS or _REFUSED.search(message)
         timeout = 0.0 if is_permanent else SOON
         image = str(spec.get("image", ""))
         remedy = _image_remedy(spec)
@@ -180,7 +181,7 @@ def _of_crash(
         remedy = (
             "the log has the cause; `previous=True` returns the log from before the last restart"
         )
-        owner_kinds = [owner.get("kind") for owner in pod["metadata"].get("ownerReferences") or []]
+        owner_kinds = [owner.get("kind") for owner in owner_references(pod)]
         is_permanent = (
             "Job" not in owner_kinds
             and status.get("restartCount", 0) > 0
@@ -291,7 +292,7 @@ def _unschedulable(
         part in message
         for part in ("PersistentVolumeClaim", "persistentvolumeclaim", "not-ready", "unreachable")
     )
-    pods_terminating = any(other["metadata"].get("deletionTimestamp") for other in neighbours)
+    pods_terminating = any(is_being_deleted(other) for other in neighbours)
     remedy = "compare the pod's requests, nodeSelector, affinity and tolerations with the nodes, or add nodes"
     permanent_after = NEVER if transient or pods_terminating else SOON
     return Failure(
@@ -327,7 +328,7 @@ def of_creation(
     subject = f"{owner['kind']} {owner['metadata']['name']}"
     if "exceeded quota" in message:
         remedy = "raise the ResourceQuota of the namespace, or lower what the pods request"
-        leaving = any(pod["metadata"].get("deletionTimestamp") for pod in neighbours)
+        leaving = any(is_being_deleted(pod) for pod in neighbours)
         return Failure(
             subject,
             "FailedCreate",

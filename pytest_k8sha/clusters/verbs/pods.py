@@ -11,7 +11,12 @@ from pytest_k8sha.core.kubernetes.objects import (
     labels_of,
     name_of,
 )
-from pytest_k8sha.core.kubernetes.owners import controller
+from pytest_k8sha.core.kubernetes.owners import (
+    TEMPLATE_HASH,
+    controller,
+    deployment_of,
+    is_owned_by,
+)
 from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
 from pytest_k8sha.core.kubernetes.selectors import covers, selects
 from pytest_k8sha.core.model import ObjectRef
@@ -22,7 +27,6 @@ if TYPE_CHECKING:
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
 
-HASH = "pod-template-hash"
 REVISION = "deployment.kubernetes.io/revision"
 
 
@@ -45,9 +49,7 @@ def pods_of(client: Client, obj: Object) -> list[Object]:
     pods = client.resource("v1", "Pod").list(obj["metadata"]["namespace"])
     chosen = [pod for pod in pods if matches(selector, labels_of(pod))]
     chosen.sort(key=lambda pod: str(pod["metadata"]["creationTimestamp"]), reverse=True)
-    chosen.sort(
-        key=lambda pod: (bool(pod["metadata"].get("deletionTimestamp")), not is_serving(pod))
-    )
+    chosen.sort(key=lambda pod: (is_being_deleted(pod), not is_serving(pod)))
     return chosen
 
 
@@ -68,7 +70,7 @@ def _belongs_to(pod: Object, obj: Object) -> bool:
     """Whether a selected pod is the object's own. The pod of a Job, say, can have the labels of a Deployment."""
     owner = controller(pod)
     if obj["kind"] == "Deployment":
-        return owner.get("name") == f"{name_of(obj)}-{labels_of(pod).get(HASH)}"
+        return deployment_of(pod) == name_of(obj)
     if obj["kind"] in {"StatefulSet", "DaemonSet", "ReplicaSet", "Job"}:
         return bool(owner.get("uid") == obj["metadata"]["uid"])
     return True
@@ -77,12 +79,8 @@ def _belongs_to(pod: Object, obj: Object) -> bool:
 def replica_set(client: Client, deployment: Object) -> Object | None:
     """Returns the ReplicaSet of a Deployment's current template; None until the controller has created it."""
     metadata = deployment["metadata"]
-    owned = []
-    for candidate in client.resource("apps/v1", "ReplicaSet").list(metadata["namespace"]):
-        owners = candidate["metadata"].get("ownerReferences") or []
-        if any(owner.get("uid") == metadata["uid"] for owner in owners):
-            owned.append(candidate)
-
+    candidates = client.resource("apps/v1", "ReplicaSet").list(metadata["namespace"])
+    owned = [candidate for candidate in candidates if is_owned_by(candidate, metadata["uid"])]
     return max(owned, key=_revision, default=None)
 
 
@@ -92,10 +90,10 @@ def _revision(obj: Object) -> int:
 
 def current_pods(client: Client, obj: Object) -> list[Object]:
     """Like `pods_of`, without pods of an old revision and pods that are being deleted."""
-    pods = [pod for pod in pods_of(client, obj) if not pod["metadata"].get("deletionTimestamp")]
+    pods = [pod for pod in pods_of(client, obj) if not is_being_deleted(pod)]
     if obj["kind"] == "Deployment":
-        template = labels_of(replica_set(client, obj) or {}).get(HASH)
-        return [pod for pod in pods if labels_of(pod).get(HASH) == template]
+        template = labels_of(replica_set(client, obj) or {}).get(TEMPLATE_HASH)
+        return [pod for pod in pods if labels_of(pod).get(TEMPLATE_HASH) == template]
 
     revision = (obj.get("status") or {}).get("updateRevision")
     if obj["kind"] == "StatefulSet" and revision:

@@ -1,4 +1,7 @@
-"""The state of a pod and of its containers."""
+"""The state of a pod and of its containers.
+
+Sources: https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/ and pkg/kubelet/images/types.go.
+"""
 
 from __future__ import annotations
 
@@ -7,6 +10,19 @@ from typing import Any
 
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
+
+PULL_ERRORS = frozenset(
+    {"ErrImagePull", "ImagePullBackOff", "RegistryUnavailable", "ImageInspectError"}
+)
+"""The reasons of a container that waits for an image which a later attempt may get."""
+
+PERMANENT_IMAGE_ERRORS = frozenset({"ErrImageNeverPull", "InvalidImageName"})
+"""The reasons of a container that waits for an image which the kubelet does not try to pull."""
+
+IMAGE_ERRORS = PULL_ERRORS | PERMANENT_IMAGE_ERRORS
+
+CANNOT_START = IMAGE_ERRORS | {"CreateContainerConfigError", "CreateContainerError"}
+"""The reasons of a waiting container that the kubelet cannot create."""
 
 
 def is_serving(pod: Mapping[str, Any]) -> bool:
@@ -22,6 +38,12 @@ def is_terminated(pod: Mapping[str, Any]) -> bool:
 def container_statuses(pod: Mapping[str, Any]) -> list[dict[str, Any]]:
     """Returns the statuses of a pod's containers, without those of its init and ephemeral containers."""
     return (pod.get("status") or {}).get("containerStatuses") or []
+
+
+def all_container_statuses(pod: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """Returns the statuses of a pod's init containers, and then those of its containers."""
+    init_statuses = (pod.get("status") or {}).get("initContainerStatuses") or []
+    return [*init_statuses, *container_statuses(pod)]
 
 
 def long_running_statuses(pod: Mapping[str, Any]) -> list[dict[str, Any]]:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.kubernetes.objects import name_of
-from pytest_k8sha.core.kubernetes.pod_status import is_serving
+from pytest_k8sha.core.kubernetes.pod_status import container_statuses, is_serving
 from pytest_k8sha.disaster_recovery.databases.engine import Server
 from pytest_k8sha.faults.probes.data_loss.read_anomalies import Read, as_bits
 from pytest_k8sha.faults.probes.data_loss.stores import TIMEOUT, SqlRefused
@@ -160,7 +160,7 @@ class EndpointClient(_Client):
     def _container_id(self) -> str:
         pod = self._database.cluster.resource("v1", "Pod").get(self.pod, self._database.namespace)
         name = self._database.container(self.pod)
-        statuses = pod["status"].get("containerStatuses") or []
+        statuses = container_statuses(pod)
         return next(
             (str(status.get("containerID")) for status in statuses if status["name"] == name), ""
         )

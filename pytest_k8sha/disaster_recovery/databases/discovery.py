@@ -21,7 +21,7 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.flags import command_line
 from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
-from pytest_k8sha.core.kubernetes.owners import controller
+from pytest_k8sha.core.kubernetes.owners import controller, without_template_hash
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.model import LABEL_RUN
 from pytest_k8sha.core.wait import parallel_map
@@ -411,8 +411,7 @@ def _name(servers: list[_ServerPod]) -> str:
     names = set()
     for server in servers:
         name = server.controller.partition("/")[2]
-        suffix = labels_of(server.pod).get("pod-template-hash")
-        names.add(name.removesuffix(f"-{suffix}") if suffix else name)
+        names.add(without_template_hash(name, server.pod))
 
     # As paths, the names are compared word by word, not letter by letter.
     common = posixpath.commonpath([name.replace("-", "/") for name in names])

@@ -26,7 +26,7 @@ from pytest_k8sha.core.errors import ApiError, K8shaError, RequestError
 from pytest_k8sha.core.kubernetes import pod_resources
 from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
-from pytest_k8sha.core.kubernetes.owners import controller
+from pytest_k8sha.core.kubernetes.owners import is_daemon_set_pod, owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
@@ -321,8 +321,8 @@ def _daemons_on_transitional_nodes(cluster: Cluster, deadline: clock.Deadline) -
             for pod in _items(
                 cluster, deadline, "/api/v1/namespaces/kube-system/pods", fieldSelector=selector
             ):
-                if controller(pod).get("kind") == "DaemonSet" and not is_ready(pod):
-                    daemons[controller(pod)["name"]] += 1
+                if is_daemon_set_pod(pod) and not is_ready(pod):
+                    daemons[owner_of(pod)["name"]] += 1
     return daemons
 
 

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, ClassVar, Literal
 
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
+from pytest_k8sha.core.kubernetes.conditions import conditions_of
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
@@ -240,8 +241,7 @@ def hub_object(api_version: str, kind: str, name: str, namespace: str, spec: Obj
 
 def _failed_conditions(obj: Object) -> Iterator[str]:
     """Describes each condition of an object that reports a problem."""
-    status = obj.get("status") or {}
-    for condition in status.get("conditions") or []:
+    for condition in conditions_of(obj):
         # Most conditions should be true, but those that name a problem should not.
         names_problem = any(word in condition["type"] for word in ("Error", "Stalled", "Degraded"))
         is_true = condition["status"] == "True"

@@ -15,18 +15,24 @@ from dataclasses import dataclass, field
 from pytest_k8sha.clusters.verbs import failures
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.kubernetes import node_affinity, selectors
-from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
 from pytest_k8sha.core.kubernetes.disruption_budgets import budget_selects
+from pytest_k8sha.core.kubernetes.node_status import is_cordoned
 from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, labels_of, name_of
-from pytest_k8sha.core.kubernetes.owners import controller
-from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated, waiting_reason
+from pytest_k8sha.core.kubernetes.owners import controller, is_daemon_set_pod
+from pytest_k8sha.core.kubernetes.pod_status import (
+    IMAGE_ERRORS,
+    is_serving,
+    is_terminated,
+    waiting_reason,
+)
 from pytest_k8sha.core.kubernetes.taints import seconds_until_eviction
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.disaster_recovery.continuity.drill_record import Cause
 from pytest_k8sha.drills.outage_causes import spread_causes
 
-_KUBELET_MESSAGES = failures.IMAGES | failures.NO_IMAGE | {"CreateContainerConfigError"}
+_KUBELET_MESSAGES = IMAGE_ERRORS | {"CreateContainerConfigError"}
 """The waiting reasons whose message cannot contain the output or the environment of a container."""
 _VOLUME_EVENTS = {"FailedAttachVolume", "FailedMount"}
 
@@ -46,13 +52,9 @@ class Nodes:
     complete: bool = True
 
     def __post_init__(self) -> None:
-        self.not_ready = {
-            name_of(node) for node in self.items if condition(node, "Ready").get("status") != "True"
-        }
+        self.not_ready = {name_of(node) for node in self.items if not is_ready(node)}
         self.down = self.not_ready | {*self.stopped}
-        self.cordoned = {
-            name_of(node) for node in self.items if (node.get("spec") or {}).get("unschedulable")
-        }
+        self.cordoned = {name_of(node) for node in self.items if is_cordoned(node)}
 
 
 @dataclass
@@ -161,7 +163,7 @@ def _of_pod(pod: Object, namespace: Namespace, nodes: Nodes) -> tuple[int, Cause
     node = pod["spec"].get("nodeName")
     if node in nodes.down:
         # The pod of a DaemonSet belongs to its node, and is not replaced elsewhere.
-        if controller(pod).get("kind") == "DaemonSet":
+        if is_daemon_set_pod(pod):
             return None
         return _on_lost_node(pod, nodes)
     if is_serving(pod) or is_being_deleted(pod):
@@ -205,7 +207,7 @@ def _cannot_start(failure: failures.Failure, namespace: Namespace) -> Cause:
         "kubectl -n {} logs {} -c {} --previous", namespace.name, failure.pod, failure.container
     )
 
-    if failure.reason in failures.IMAGES | failures.NO_IMAGE:
+    if failure.reason in IMAGE_ERRORS:
         remedy = "check the image's name, its pull secret and the registry"
     elif failure.pod:
         remedy = f"read `{command}`"

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.kubernetes.endpoints import service_name_of
-from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, name_of
-from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of
+from pytest_k8sha.core.kubernetes.owners import deployment_of, owner_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -260,8 +260,9 @@ def _workload_of(pod: Object) -> tuple[str, str, str]:
     """Returns the kind, namespace and name of a pod's workload. A Deployment is derived from its ReplicaSet's name."""
     owner = owner_of(pod)
     namespace = pod["metadata"]["namespace"]
-    if owner.get("kind") == "ReplicaSet" and (template := labels_of(pod).get("pod-template-hash")):
-        return "Deployment", namespace, owner["name"].removesuffix(f"-{template}")
+    deployment = deployment_of(pod)
+    if deployment:
+        return "Deployment", namespace, deployment
     if owner:
         return (owner["kind"], namespace, owner["name"])
 

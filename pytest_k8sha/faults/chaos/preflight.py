@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, labels_of, value_at
-from pytest_k8sha.core.kubernetes.owners import controller
+from pytest_k8sha.core.kubernetes.owners import controller, without_template_hash
 from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
 from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.registry import ExtensionPoint
@@ -314,12 +314,7 @@ def owner_of(pod: Object) -> str:
 def workload_key(pod: Object) -> str:
     """Returns a key that a pod shares with its replacements: its controller, or the pod itself if it has none. All
     ReplicaSets of a Deployment share a key, so that a rollout does not count as a loss."""
-    owner = owner_of(pod)
-    labels = labels_of(pod)
-    for key in ("pod-template-hash", *TEMPLATE_HASH_LABELS):
-        if key in labels:
-            owner = owner.removesuffix(f"-{labels[key]}")
-
+    owner = without_template_hash(owner_of(pod), pod, TEMPLATE_HASH_LABELS)
     return owner or f"Pod {pod['metadata'].get('namespace', '')}/{pod['metadata']['name']}"
 
 

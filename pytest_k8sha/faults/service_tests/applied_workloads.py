@@ -11,7 +11,7 @@ from pytest_k8sha.clusters.verbs.references import ObjectName
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError, WaitFailed, WaitTimeout
 from pytest_k8sha.core.kubernetes.conditions import condition
-from pytest_k8sha.core.kubernetes.objects import group_of, value_at
+from pytest_k8sha.core.kubernetes.objects import group_of, is_being_deleted, value_at
 from pytest_k8sha.core.kubernetes.rollouts import is_on_delete, is_settled
 
 if TYPE_CHECKING:
@@ -46,7 +46,7 @@ def await_ready(
 
 def _has_started(obj: Object | None) -> tuple[bool, str]:
     """Like `conditions.readiness`, but does not wait for what will not happen by itself."""
-    if obj is None or obj["metadata"].get("deletionTimestamp") or value_at(obj, "spec.paused"):
+    if obj is None or is_being_deleted(obj) or value_at(obj, "spec.paused"):
         return True, ""
     if not is_workload(obj) and not (condition(obj, "Ready") or condition(obj, "Available")):
         return True, ""

@@ -16,7 +16,7 @@ from pytest_k8sha.core.errors import (
     K8shaError,
     WaitFailed,
 )
-from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
+from pytest_k8sha.core.kubernetes.pod_status import container_statuses, is_serving, is_terminated
 from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually, parallel_map
@@ -320,9 +320,7 @@ def _held(event: FaultEvent, seconds: float | None) -> Iterator[None]:
 
 
 def _containers(pod: Object) -> set[str]:
-    return {
-        status.get("containerID", "") for status in pod["status"].get("containerStatuses") or []
-    }
+    return {status.get("containerID", "") for status in container_statuses(pod)}
 
 
 def _name(workload: Object) -> str:

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from functools import cache
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.owners import TEMPLATE_HASH
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
@@ -79,7 +80,7 @@ def of(workload: Workload) -> WorkloadKind | None:
 @cache
 def revision_labels() -> Mapping[str, str]:
     """Returns the label that distinguishes old from new pods, for the kinds that run both during a rolling update."""
-    return {"Deployment": "pod-template-hash"} | {
+    return {"Deployment": TEMPLATE_HASH} | {
         custom.kind: custom.revision_label for custom in WORKLOAD_KINDS
     }
 

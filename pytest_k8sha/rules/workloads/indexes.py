@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.label_index import LabelIndex, SelectorIndex
-from pytest_k8sha.core.kubernetes.objects import Object, labels_of
+from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, labels_of
 from pytest_k8sha.core.kubernetes.owners import controller, owner_of
 
 if TYPE_CHECKING:
@@ -189,7 +189,7 @@ class Indexes:
         }
         groups: defaultdict[Any, list[Object]] = defaultdict(list)
         for pod in self._inventory.pods:
-            if not pod["metadata"].get("deletionTimestamp"):
+            if not is_being_deleted(pod):
                 uid = owner_of(pod).get("uid")
                 groups[replica_set_owners.get(uid) or uid].append(pod)
         return groups

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, NoReturn, cast
 from pytest_k8sha.core.errors import ApiError, UsageError, WaitTimeout
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.node_status import is_schedulable
 from pytest_k8sha.core.kubernetes.objects import Object, labels_of, value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import plural_of
@@ -70,8 +71,8 @@ def _read(cluster: Cluster, chosen: frozenset[str]) -> Inventory:
         replica_sets=listed("apps/v1", "ReplicaSet"),
         pods=listed("v1", "Pod"),
         ingresses=listed("networking.k8s.io/v1", "Ingress"),
-        nodes=_visible(cluster, "v1", "Node", _usable),
-        resting=_visible(cluster, "v1", "Node", lambda node: not _usable(node)),
+        nodes=_visible(cluster, "v1", "Node", is_schedulable),
+        resting=_visible(cluster, "v1", "Node", lambda node: not is_schedulable(node)),
         objects=cluster.snapshot.of_kind,
     )
 
@@ -332,7 +333,3 @@ def is_judged(namespace: str, chosen: Collection[str]) -> bool:
     if chosen:
         return namespace in chosen
     return not (namespace in SYSTEM or is_managed(namespace) or has_own_name(namespace))
-
-
-def _usable(node: Object) -> bool:
-    return is_ready(node) and not (node.get("spec") or {}).get("unschedulable")

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted
 from pytest_k8sha.core.kubernetes.owners import controller, owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.model import ObjectRef
@@ -41,7 +42,7 @@ def by_owner(inventory: Inventory) -> dict[ObjectRef, list[Object]]:
         meta = pod["metadata"]
         owner = owner_of(pod)
         owner = replica_set_owners.get(owner.get("uid")) or owner
-        if meta.get("deletionTimestamp") or is_terminated(pod) or owner.get("kind") in NO_SERVICE:
+        if is_being_deleted(pod) or is_terminated(pod) or owner.get("kind") in NO_SERVICE:
             continue
 
         key = (owner.get("kind", "Pod"), owner.get("name", meta["name"]), meta.get("namespace", ""))

@@ -13,7 +13,11 @@ from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.owners import controller
-from pytest_k8sha.core.kubernetes.pod_status import is_terminated
+from pytest_k8sha.core.kubernetes.pod_status import (
+    CANNOT_START,
+    all_container_statuses,
+    is_terminated,
+)
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import unmanaged_pods
@@ -128,11 +132,7 @@ def _crash_loop_failure(pod: Object) -> Failure | None:
     """Returns the failure of a crash-looping container, if any. Between two starts the kubelet reports a container as
     terminated or waiting. The reason Unknown means that the node was restarted."""
     name = pod["metadata"]["name"]
-    status = pod.get("status") or {}
-    for container in [
-        *(status.get("initContainerStatuses") or []),
-        *(status.get("containerStatuses") or []),
-    ]:
+    for container in all_container_statuses(pod):
         state = container.get("state") or {}
         last = state.get("terminated") or (container.get("lastState") or {}).get("terminated")
         down = "running" not in state and not container.get("ready")
@@ -154,7 +154,7 @@ def _stuck_failure(pod: Object) -> Failure | None:
     """
     failure = _redacted(next(failures.of_pods([pod], [], []), None))
     ready = condition(pod, "Ready")
-    if failure and failure.reason in failures.CANNOT_START:
+    if failure and failure.reason in CANNOT_START:
         if failure.reason.startswith("Create"):
             return failure
         return replace(failure, remedy="")

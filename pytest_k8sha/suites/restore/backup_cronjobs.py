@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.core.kubernetes.conditions import finished_condition
+from pytest_k8sha.core.kubernetes.owners import is_owned_by
 from pytest_k8sha.core.kubernetes.timestamps import hours, seconds_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.safety.free_text import redact_text
@@ -108,12 +110,8 @@ def succeeding(
 
         uid = cronjob["metadata"]["uid"]
         jobs = cluster.resource("batch/v1", "Job").list(plan.namespace)
-        owned_jobs = [job for job in jobs if _is_owned_by(job, uid)]
+        owned_jobs = [job for job in jobs if is_owned_by(job, uid)]
         report(judge, plan, cronjob, owned_jobs, server_time(cluster), is_listed=bool(plans))
-
-
-def _is_owned_by(job: Object, uid: str) -> bool:
-    return any(owner.get("uid") == uid for owner in job["metadata"].get("ownerReferences") or [])
 
 
 def cronjob_of(plan: ApplicationPlan) -> ObjectRef:
@@ -149,10 +147,10 @@ def report(
         return
 
     # The server writes all timestamps in one format, so they sort as strings.
-    finished = [job for job in jobs if ended(job)]
+    finished = [job for job in jobs if finished_condition(job)]
     if finished:
         last_job = max(finished, key=lambda job: str(job["status"].get("startTime", "")))
-        end = ended(last_job)
+        end = finished_condition(last_job)
         if end and end["type"] == "Failed":
             judge.failed(
                 subject,
@@ -181,7 +179,7 @@ def _last_success(status: Object, jobs: Sequence[Object]) -> str:
     """Returns the timestamp of the last successful run; empty if there was none."""
     timestamps: list[str] = [status.get("lastSuccessfulTime") or ""]
     for job in jobs:
-        end = ended(job)
+        end = finished_condition(job)
         if end and end["type"] == "Complete":
             timestamps.append(job["status"].get("completionTime") or "")
     return max(timestamps)
@@ -223,15 +221,6 @@ def _resume_fix(cronjob: Object) -> Fix:
         {"apiVersion": "batch/v1", "kind": "CronJob", **cronjob}, {"spec": {"suspend": False}}
     )
     return Fix("Resume the CronJob; the last run that it missed may start at once.", (change,))
-
-
-def ended(job: Object) -> Object | None:
-    """Returns the terminal condition of a job (*Complete* or *Failed*), or None while it runs."""
-    conditions = (job.get("status") or {}).get("conditions") or []
-    return next(
-        (c for c in conditions if c["type"] in {"Complete", "Failed"} and c["status"] == "True"),
-        None,
-    )
 
 
 def why(end: Object) -> str:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.finding import Subject
+from pytest_k8sha.core.kubernetes.conditions import finished_condition
 from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.kubernetes.timestamps import hours
 from pytest_k8sha.core.model import Verdict, nonce
@@ -28,7 +29,7 @@ from pytest_k8sha.faults.probes.thresholds import check_age
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability.stateful.database_replication import MAX_REPLICATION_LAG
-from pytest_k8sha.suites.restore.backup_cronjobs import cronjob_of, ended, why
+from pytest_k8sha.suites.restore.backup_cronjobs import cronjob_of, why
 from pytest_k8sha.suites.restore.controls import RESTORE
 
 if TYPE_CHECKING:
@@ -253,7 +254,9 @@ def rerun(cluster: Cluster, plan: ApplicationPlan) -> Iterator[str]:
         with temporary_object(jobs, job, plan.namespace) as name:
             goal = f"the backup job {plan.namespace}/{name} ends"
             last = eventually(
-                lambda: ended(jobs.get(name, plan.namespace)) or {}, what=goal, timeout=plan.takes
+                lambda: finished_condition(jobs.get(name, plan.namespace)) or {},
+                what=goal,
+                timeout=plan.takes,
             )
 
         if last["type"] == "Failed":

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING, NamedTuple
 
+from pytest_k8sha.core.kubernetes.conditions import conditions_of
 from pytest_k8sha.extension import Cause, NotEvaluated, Scope, check, redact_text
 from pytest_k8sha.rules.lint.engine.finding import severity_of
 from pytest_k8sha.rules.workloads.objects import subject
@@ -115,8 +116,7 @@ def _missing_accounts(obj: Object, accounts: Collection[str]) -> Iterator[_Mista
 
 
 def _submission_errors(obj: Object) -> Iterator[_Mistake]:
-    status = obj.get("status") or {}
-    for condition in status.get("conditions") or []:
+    for condition in conditions_of(obj):
         if condition["type"] in {"SpecError", "SubmissionError"} and condition["status"] == "True":
             message = f"the controller reports {redact_text(condition.get('message'))}"
             yield _Mistake("not-submitted", message, "correct the CronWorkflow")

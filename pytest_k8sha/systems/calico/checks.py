@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.conditions import is_condition_true, is_ready
 from pytest_k8sha.extension import (
     Cause,
     Finding,
@@ -101,10 +101,7 @@ def operator_status(status: Object) -> Finding:
         )
     if not available:
         return Finding.inconclusive(status, "the operator has not reported its status")
-    if (
-        available.get("status") != "True"
-        and condition(status, "Progressing").get("status") == "True"
-    ):
+    if available.get("status") != "True" and is_condition_true(status, "Progressing"):
         return Finding.skipped(status, "the operator is rolling it out")
 
     is_available = available.get("status") == "True"

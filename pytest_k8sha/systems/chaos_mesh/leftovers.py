@@ -14,6 +14,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.conditions import is_observed
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.wait import await_no_problem, wait_at_most
@@ -199,7 +200,7 @@ class MeshLeftovers:
             now = pods.find(name, namespace)
             if now is None or now["metadata"]["uid"] != uid:
                 return ""
-            if now["metadata"].get("deletionTimestamp"):
+            if is_being_deleted(now):
                 return "it is terminating"
             if not is_serving(now):
                 pods.delete(name, namespace, uid=uid)

@@ -6,6 +6,7 @@ from collections.abc import Collection, Sequence
 from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.pod_status import container_statuses
 from pytest_k8sha.extension import Inconclusive, WaitTimeout, eventually
 from pytest_k8sha.faults.chaos.effects.reachability import Reachability
 from pytest_k8sha.systems.chaos_mesh.single_fault import SingleFault
@@ -119,7 +120,4 @@ class MeshPartitioner:
         current = self._cluster.resource("v1", "Pod").get(
             pod["metadata"]["name"], pod["metadata"]["namespace"]
         )
-        return any(
-            "running" not in status["state"]
-            for status in current["status"].get("containerStatuses") or []
-        )
+        return any("running" not in status["state"] for status in container_statuses(current))

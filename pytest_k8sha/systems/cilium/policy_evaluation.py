@@ -13,6 +13,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.conditions import condition
 from pytest_k8sha.extension import NotEvaluated, redact_text
 from pytest_k8sha.rules.tenancy.network.addons import specs
 from pytest_k8sha.rules.tenancy.network.conditions import (
@@ -374,10 +375,9 @@ def _match_lengths(patterns: Sequence[re.Pattern[str]], key: str) -> list[int]:
 
 def _validate(obj: Object, *, has_proxy: bool) -> None:
     """Raises ValueError for a policy that the operator has marked as invalid, or that the agent rejects."""
-    status = obj.get("status") or {}
-    for condition in status.get("conditions") or ():
-        if condition.get("type") == "Valid" and condition.get("status") == "False":
-            raise ValueError(redact_text(condition.get("message")) or "see its status")
+    valid = condition(obj, "Valid")
+    if valid.get("status") == "False":
+        raise ValueError(redact_text(valid.get("message")) or "see its status")
 
     for mistake in rejections(dict(obj)):
         # Unknown fields are warnings. A policy that has no rule at all has no effect, whether it is valid or not.

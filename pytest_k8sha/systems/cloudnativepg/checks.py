@@ -19,6 +19,7 @@ from pytest_k8sha.extension import (
     NotEvaluated,
     annotations_of,
     check,
+    condition,
     redact_text,
 )
 from pytest_k8sha.rules.workloads.inventory import is_judged
@@ -146,10 +147,6 @@ def _status(obj: Object) -> Object:
     return obj.get("status") or {}
 
 
-def _condition(database: Object, name: str) -> Object:
-    return next((c for c in _status(database).get("conditions") or [] if c["type"] == name), {})
-
-
 def _method(obj: Object) -> str:
     return str(obj["spec"].get("method") or DEFAULT_METHOD)
 
@@ -175,9 +172,9 @@ def _plugins(database: Object) -> list[Object]:
 
 
 def _archiving_failures(database: Object) -> Iterator[Finding]:
-    condition = _condition(database, ARCHIVING)
-    if condition.get("status") == "False":
-        message = f"WAL archiving fails ({ARCHIVING} is False): {redact_text(condition.get('message')) or 'no message'}"
+    reported = condition(database, ARCHIVING)
+    if reported.get("status") == "False":
+        message = f"WAL archiving fails ({ARCHIVING} is False): {redact_text(reported.get('message')) or 'no message'}"
         remedy = (
             "check the object store, its credentials and the log of the primary; do not delete files from pg_wal, "
             "which grows until archiving works again"
@@ -195,11 +192,11 @@ def _last_backup_failures(database: Object, backups: Sequence[Object]) -> Iterat
             reason = redact_text(status.get("error")) or status["phase"]
             failures.append((meta["creationTimestamp"], f"Backup {meta['name']}: {reason}"))
 
-    condition = _condition(database, LAST_BACKUP)
+    reported = condition(database, LAST_BACKUP)
     last = last_success(database, backups)
-    if condition.get("status") == "False" and condition.get("reason") != STARTED:
-        message = redact_text(condition.get("message")) or f"{LAST_BACKUP} is False"
-        failures.append((condition.get("lastTransitionTime", last), message))
+    if reported.get("status") == "False" and reported.get("reason") != STARTED:
+        message = redact_text(reported.get("message")) or f"{LAST_BACKUP} is False"
+        failures.append((reported.get("lastTransitionTime", last), message))
 
     if not failures:
         return
@@ -216,7 +213,7 @@ def last_success(database: Object, backups: Sequence[Object], method: str = "") 
     """Returns the time of the last successful backup, by one method or by any; empty if there is none. API
     timestamps are in UTC, so they sort as text."""
     status = _status(database)
-    condition = _condition(database, LAST_BACKUP)
+    reported = condition(database, LAST_BACKUP)
     times = [
         _status(backup).get("stoppedAt") or backup["metadata"]["creationTimestamp"]
         for backup in backups
@@ -226,8 +223,8 @@ def last_success(database: Object, backups: Sequence[Object], method: str = "") 
         times.append((status.get("lastSuccessfulBackupByMethod") or {}).get(method, ""))
     else:
         times.append(status.get("lastSuccessfulBackup", ""))
-        if condition.get("status") == "True" and not any(times):
-            times.append(condition.get("lastTransitionTime", ""))
+        if reported.get("status") == "True" and not any(times):
+            times.append(reported.get("lastTransitionTime", ""))
     return str(max(times))
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.conditions import is_outdated
+from pytest_k8sha.core.kubernetes.conditions import is_condition_false, is_outdated
 from pytest_k8sha.extension import Cause, Inconclusive, check, condition, value_at
 from pytest_k8sha.rules.lint.for_systems.guest_rules import FRAGILE, UNUSABLE, at, judge_objects
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
@@ -52,7 +52,7 @@ def _watched(workers: Object, scope: Scope) -> Iterator[Finding]:
 
 
 def _repairing(health_check: Object, _: Scope) -> Iterator[Finding]:
-    if condition(health_check, "RemediationAllowed").get("status") == "False":
+    if is_condition_false(health_check, "RemediationAllowed"):
         message = "more machines are unhealthy than it allows, so it has stopped replacing them"
         remedy = "find the common cause, then delete the failed Machines"
         yield UNUSABLE.failed("not-ready:remediation", at(health_check, "status"), message, remedy)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.conditions import true_conditions
 from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.extension import (
     Cause,
@@ -72,19 +73,13 @@ def check_propagation(configuration: Object) -> Iterator[Problem]:
         remedy = f"limit the total with a {QUOTA} in the parent"
         yield Problem(message, "quota-copied", "spec.resources", remedy=remedy)
 
-    for entry in _conditions(configuration):
+    for entry in true_conditions(configuration):
         if entry["type"] != "NamespaceCondition":  # TEN-HNC-002 names the namespace
             yield _condition_problem(entry)
 
 
-def _conditions(obj: Object) -> list[Object]:
-    """Returns the conditions that are true. All conditions of HNC are errors."""
-    return [
-        entry for entry in value_at(obj, "status.conditions") or [] if entry.get("status") == "True"
-    ]
-
-
 def _condition_problem(entry: Object) -> Problem:
+    """Each condition of HNC that is true is an error."""
     message = (
         f"HNC reports {entry['type']} ({entry.get('reason')}): {redact_text(entry.get('message'))}"
     )
@@ -142,7 +137,7 @@ def hierarchy_problems(
     A healthy hierarchy may have no status. HNC has applied it if the namespace has the label of its
     parent.
     """
-    conditions = _conditions(hierarchy)
+    conditions = true_conditions(hierarchy)
     yield from map(_condition_problem, conditions)
     parent = value_at(hierarchy, "spec.parent")
     namespace_labels = labels.get(hierarchy["metadata"]["namespace"], {})

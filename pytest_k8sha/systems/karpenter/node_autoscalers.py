@@ -9,13 +9,13 @@ from typing import Any
 
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes import node_affinity, pod_resources, taints
+from pytest_k8sha.core.kubernetes.conditions import is_condition_false
 from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.extension import (
     Finding,
     NodeAutoscaler,
     Object,
     annotations_of,
-    condition,
     is_being_deleted,
     labels_of,
 )
@@ -68,7 +68,7 @@ class NodePool:
         """Returns why the pool cannot add a node for a pod spec, or an empty string if it can."""
         if self._spec.get("replicas") is not None:
             return "has a fixed number of nodes"
-        if is_being_deleted(self.obj) or condition(self.obj, "Ready").get("status") == "False":
+        if is_being_deleted(self.obj) or is_condition_false(self.obj, "Ready"):
             return "is not ready"
         if not self.is_tolerated_by(pod):
             return "has a taint that the pods do not tolerate"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.conditions import conditions_of
 from pytest_k8sha.extension import Cause, check, value_at
 from pytest_k8sha.rules.lint.for_systems.guest_rules import UNUSABLE, at, judge_objects
 from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL
@@ -19,7 +20,7 @@ PHASES = {"Workspace": "Ready", "APIBinding": "Bound"}
 
 def _status(obj: Object, _: Scope) -> Iterator[Finding]:
     phase = value_at(obj, "status.phase") or "missing"
-    conditions = value_at(obj, "status.conditions") or []
+    conditions = conditions_of(obj)
     failing = [entry for entry in conditions if entry["status"] == "False"]
     if phase != PHASES[obj["kind"]] or any(entry.get("severity") == "Error" for entry in failing):
         details = [

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.conditions import conditions_of
 from pytest_k8sha.extension import (
     Finding,
     WorkloadOperator,
     labels_of,
     owner_of,
     redact_text,
-    value_at,
 )
 from pytest_k8sha.rules.workloads.operators import AutoscalerGenerator
 from pytest_k8sha.rules.workloads.scaling.scale_to_zero import source_of
@@ -45,7 +45,7 @@ def scaled_object(indexes: Indexes, scaler: Object) -> Object | None:
 
 def _problems(obj: Object) -> Iterator[Finding]:
     """KEDA itself scales between 0 and 1, so the autoscaler's conditions do not show that this has stopped."""
-    for condition in value_at(obj, "status.conditions") or []:
+    for condition in conditions_of(obj):
         if (condition.get("type"), condition.get("status")) == ("Ready", "False"):
             message = f"ScaledObject {obj['metadata']['name']} is not ready: {redact_text(condition.get('message'))}"
             remedy = "correct its spec.triggers or their credentials"

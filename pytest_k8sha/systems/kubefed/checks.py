@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.conditions import is_condition_true
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
 from pytest_k8sha.extension import Cause, Problem, check, condition, value_at
 from pytest_k8sha.suites.failover.federation_objects import (
@@ -28,7 +29,7 @@ MAX_PROBE_AGE = 3600
 def _member(member: Object, _: Scope) -> Iterator[Problem]:
     """An unreachable cluster has the condition Offline instead of Ready."""
     remedy = "check spec.apiEndpoint, the token in its Secret, and the cluster's API server"
-    if condition(member, "Offline").get("status") == "True":
+    if is_condition_true(member, "Offline"):
         yield Problem("it is offline", "condition:Offline", remedy=remedy)
     else:
         yield from unmet(member, "Ready", remedy=remedy)

@@ -6,12 +6,12 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
+from pytest_k8sha.core.kubernetes.conditions import is_condition_true, is_ready
 from pytest_k8sha.extension import (
     Cause,
     Fix,
     Object,
     Problem,
-    condition,
     name_of,
     resource_check,
     value_at,
@@ -79,7 +79,7 @@ def _can_hold(node: Object, volume: Object) -> bool:
         if any(replica.startswith(f"{name_of(volume)}-r-") for replica in replicas):
             return True
 
-    if condition(node, "Ready").get("status") != "True":
+    if not is_ready(node):
         return False
     if not _accepts(node["spec"], node.get("status") or {}, volume["spec"].get("nodeSelector")):
         return False
@@ -94,7 +94,7 @@ def _accepts(spec: Object, status: Object, selector: list[str] | None) -> bool:
     return bool(
         spec.get("allowScheduling")
         and not spec.get("evictionRequested")
-        and condition({"status": status}, "Schedulable").get("status") == "True"
+        and is_condition_true({"status": status}, "Schedulable")
         and (tags >= set(selector) if selector else not tags)
     )
 

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.identity import ClusterSubject, duplicates
 from pytest_k8sha.core.errors import TransportError
+from pytest_k8sha.core.kubernetes.conditions import conditions_of, is_condition_true
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import at_once
 from pytest_k8sha.extension import (
@@ -190,7 +191,7 @@ def judge_exports(judge: Judge, survey: FleetServices) -> None:
 
 
 def _judge_export(judge: Judge, subject: _Subject, export: Object) -> None:
-    reported = (export.get("status") or {}).get("conditions") or []
+    reported = conditions_of(export)
     conditions = {condition["type"]: condition for condition in reported}
     if "Valid" not in conditions:
         judge.inconclusive(subject, "no controller has set the condition Valid")
@@ -352,8 +353,7 @@ def _valid_exporters(survey: FleetServices) -> dict[str, set[str]]:
     exporters: dict[str, set[str]] = {}
     for member in survey.members.values():
         for service, export in member.exports.items():
-            conditions = (export.get("status") or {}).get("conditions") or []
-            if any(entry["type"] == "Valid" and entry["status"] == "True" for entry in conditions):
+            if is_condition_true(export, "Valid"):
                 exporters.setdefault(service, set()).add(member.id)
     return exporters
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.conditions import is_condition_true
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
-from pytest_k8sha.extension import Cause, Problem, check, condition, labels_of, name_of, value_at
+from pytest_k8sha.extension import Cause, Problem, check, labels_of, name_of, value_at
 from pytest_k8sha.suites.failover.federation_objects import judge_objects, unmet
 from pytest_k8sha.systems.ocm.lint_rules import CLUSTER, RULES, WORK
 
@@ -24,12 +25,8 @@ def _member(member: Object, _: Scope) -> Iterator[Problem]:
         yield Problem("the hub does not accept it", "not-accepted", remedy=remedy)
 
 
-def _is_true(obj: Object, name: str) -> bool:
-    return condition(obj, name).get("status") == "True"
-
-
 def _placement(placement: Object, _: Scope) -> Iterator[Problem]:
-    if _is_true(placement, "PlacementMisconfigured"):
+    if is_condition_true(placement, "PlacementMisconfigured"):
         remedy = (
             "correct the setting that the message of its condition PlacementMisconfigured names"
         )
@@ -46,14 +43,14 @@ def _work(work: Object, _: Scope) -> Iterator[Problem]:
 
     Available means only that the objects exist. Those of a complete work, such as a Job, may be deleted.
     """
-    if _is_true(work, "Complete"):
+    if is_condition_true(work, "Complete"):
         yield from unmet(work, "Applied")
     else:
         yield from unmet(work, "Applied", "Available")
 
     for manifest in value_at(work, "status.resourceStatus.manifests") or []:
         # The work itself is degraded only if all of them are.
-        if _is_true({"status": manifest}, "Degraded"):
+        if is_condition_true({"status": manifest}, "Degraded"):
             name = "{kind}/{name}".format_map(manifest["resourceMeta"])
             yield Problem(
                 f"its conditionRules report {name} as degraded",
@@ -73,7 +70,7 @@ def _work_set(work_set: Object, scope: Scope) -> Iterator[Problem]:
     works = [
         work for work in scope.objects(WORK, "ManifestWork") if label in labels_of(work).items()
     ]
-    is_complete = works and all(_is_true(work, "Complete") for work in works)
+    is_complete = works and all(is_condition_true(work, "Complete") for work in works)
     if is_complete:
         yield from unmet(work_set, "PlacementVerified")
     else:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.kubernetes import node_affinity, taints
-from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.node_status import is_schedulable
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.extension import Fix, labels_of, value_at
 from pytest_k8sha.rules.workloads.resource_checks import describe_patch
@@ -166,7 +166,7 @@ def _eligible_nodes(cluster: Cluster, ceph: Object, daemon: str) -> int:
     tolerations = own.get("tolerations") or shared.get("tolerations") or []
 
     def is_eligible(node: Object) -> bool:
-        if not is_ready(node) or value_at(node, "spec.unschedulable"):
+        if not is_schedulable(node):
             return False
         if not taints.admits(node, tolerations):
             return False

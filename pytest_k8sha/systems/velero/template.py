@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Any, Self
 
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.extension import is_being_deleted, labels_of, selects
 
 if TYPE_CHECKING:
@@ -126,7 +127,7 @@ class Choice:
 
 def _mounts(pod: Mapping[str, Any], claim: Key) -> bool:
     """Whether a long-running pod uses the claim. A completed pod may be gone by the next backup."""
-    if is_being_deleted(pod) or (pod.get("status") or {}).get("phase") in {"Succeeded", "Failed"}:
+    if is_being_deleted(pod) or is_terminated(pod):
         return False
     volumes = ((pod.get("spec") or {}).get("volumes")) or []
     mounted = {(volume.get("persistentVolumeClaim") or {}).get("claimName") for volume in volumes}

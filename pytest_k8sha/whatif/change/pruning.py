@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.clusters.kube.changes import managed_by, tools_of
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
-from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.owners import owner_of, owner_references
 from pytest_k8sha.rules.workloads.namespaces import is_system
 from pytest_k8sha.whatif.change.manifests import Key
 
@@ -81,7 +81,7 @@ def with_dependents(live: Mapping[Key, Object], deleted: Collection[Key]) -> lis
 
     owners = {}
     for key, obj in live.items():
-        owners[key] = {ref["uid"] for ref in obj["metadata"].get("ownerReferences") or ()}
+        owners[key] = {ref["uid"] for ref in owner_references(obj)}
 
     # The garbage collector deletes an object once all its owners are gone.
     while True:

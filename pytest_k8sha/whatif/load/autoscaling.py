@@ -13,7 +13,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes import pod_resources, quantity
-from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.conditions import condition, is_condition_false
 from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.objects import value_at
 
@@ -46,7 +46,7 @@ def scale_up(autoscaler: Object, usage: WorkloadUsage) -> ScaleUp:
     if current >= spec["maxReplicas"]:
         return ScaleUp("is at its maximum")
 
-    is_inactive = condition(autoscaler, "ScalingActive").get("status") == "False"
+    is_inactive = is_condition_false(autoscaler, "ScalingActive")
     if is_inactive or rules.get("selectPolicy") == "Disabled":
         return ScaleUp("does not scale up")
 

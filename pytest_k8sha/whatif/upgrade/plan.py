@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.conditions import finished_condition
 from pytest_k8sha.core.kubernetes.objects import group_of, value_at
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
@@ -82,9 +82,7 @@ def _is_finished(obj: Object) -> bool:
         case "Pod", "":
             return is_terminated(obj)
         case "Job", "batch":
-            return any(
-                condition(obj, name).get("status") == "True" for name in ("Complete", "Failed")
-            )
+            return finished_condition(obj) is not None
         case "ReplicaSet", "apps":
             return bool(controller(obj) and value_at(obj, "spec.replicas") == 0)
     return False

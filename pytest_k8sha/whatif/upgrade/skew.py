@@ -10,6 +10,7 @@ from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.image_names import image_of
 from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.owners import is_mirror_pod
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.versions import kubelet_minor, minor_of
 from pytest_k8sha.core.model import ObjectRef
@@ -82,8 +83,7 @@ def _in_pods(upgrade: Upgrade) -> Iterator[tuple[str, int | None, str]]:
         if pod["metadata"].get("namespace") != "kube-system" or not node or is_terminated(pod):
             continue
 
-        is_static = "kubernetes.io/config.mirror" in (pod["metadata"].get("annotations") or {})
-        possible = {_PROXY, *_CONTROL_PLANE} if is_static else {_PROXY}
+        possible = {_PROXY, *_CONTROL_PLANE} if is_mirror_pod(pod) else {_PROXY}
         for container in long_running(pod["spec"]):
             image = image_of(container)
             name = image.base_name.removesuffix("-amd64").removesuffix("-arm64")

@@ -15,6 +15,7 @@ import pytest
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.conditions import finished_condition
 from pytest_k8sha.core.model import LABEL_EXPIRES, LABEL_OWNER, LABEL_RUN, nonce
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
@@ -138,7 +139,7 @@ class Vault:
             resource.create({**body, "spec": owner["spec"]["jobTemplate"]["spec"]}, self.space)
         for name in names:
             eventually(
-                lambda name=name: backup_cronjobs.ended(resource.get(f"{name}-1", self.space)),  # type: ignore[misc]
+                lambda name=name: finished_condition(resource.get(f"{name}-1", self.space)),  # type: ignore[misc]
                 what=f"job {name}-1 ends",
                 timeout=300,
             )

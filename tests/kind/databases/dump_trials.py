@@ -18,6 +18,7 @@ from typing import Any
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.kubernetes.conditions import finished_condition
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually
@@ -117,7 +118,7 @@ class DumpTrials:
             names.append(job["metadata"]["name"])
         for name in names:
             end = eventually(
-                lambda name=name: backup_cronjobs.ended(jobs.get(name, self.namespace)) or {},  # type: ignore[misc]
+                lambda name=name: finished_condition(jobs.get(name, self.namespace)) or {},  # type: ignore[misc]
                 what=f"job {name} ends",
                 timeout=400,
             )

@@ -10,6 +10,7 @@ from pytest_k8sha.clusters.providers.twin.policies import POLICIES
 from pytest_k8sha.clusters.providers.twin.resources import DEFINITIONS
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot, annotated
 from pytest_k8sha.core.kubernetes.objects import group_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.owners import owner_references
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -80,7 +81,7 @@ def _referenced_kinds(snapshot: ClusterSnapshot) -> set[tuple[str, str]]:
     references = [policy["spec"].get("paramKind") or {} for policy in snapshot[POLICIES]]
     for objects in snapshot.objects.values():
         for obj in objects:
-            references += obj["metadata"].get("ownerReferences") or ()
+            references += owner_references(obj)
     return {(group_of(reference), reference.get("kind", "")) for reference in references}
 
 

@@ -34,7 +34,7 @@ from pytest_k8sha.clusters.providers.twin.resources import (
     is_built_in,
 )
 from pytest_k8sha.clusters.providers.twin.store import Store
-from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.conditions import is_condition_false
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.wait import eventually
 
@@ -202,7 +202,7 @@ def _custom_types(snapshot: ClusterSnapshot) -> Iterator[_Type]:
     """Yields the types that the snapshot's CustomResourceDefinitions serve."""
     for definition in snapshot[DEFINITIONS]:
         name = name_of(definition)
-        if is_built_in(name) or condition(definition, "Established").get("status") == "False":
+        if is_built_in(name) or is_condition_false(definition, "Established"):
             continue
 
         spec = definition["spec"]

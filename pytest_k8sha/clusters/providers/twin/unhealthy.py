@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.twin.resources import API_SERVICES
-from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.conditions import condition, conditions_of
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
 
 if TYPE_CHECKING:
@@ -63,5 +63,5 @@ def _reduced(obj: Object) -> Object:
         "kind": obj["kind"],
         "metadata": {key: value for key, value in obj["metadata"].items() if key in _METADATA},
         "spec": {key: value_at(obj, f"spec.{key}") for key in ("service", "finalizers")},
-        "status": {"conditions": value_at(obj, "status.conditions") or []},
+        "status": {"conditions": conditions_of(obj)},
     }

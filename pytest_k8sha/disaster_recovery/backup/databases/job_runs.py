@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.conditions import finished_condition
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 
@@ -30,13 +31,9 @@ def runs(cronjob: Object, jobs: Iterable[Object]) -> list[Run]:
     for job in jobs:
         status = job.get("status") or {}
         if controller(job).get("uid") == cronjob["metadata"]["uid"] and status.get("startTime"):
-            conditions = [c for c in status.get("conditions") or [] if c["status"] == "True"]
-            ends = [
-                c["lastTransitionTime"] for c in conditions if c["type"] in {"Complete", "Failed"}
-            ]
-            job_runs.append(
-                Run(seconds_of(status["startTime"]), seconds_of(ends[0]) if ends else None)
-            )
+            finished = finished_condition(job)
+            end = seconds_of(finished["lastTransitionTime"]) if finished else None
+            job_runs.append(Run(seconds_of(status["startTime"]), end))
 
     # The Job of the last run may have been deleted. If it succeeded, the CronJob's status still has its times.
     status = cronjob.get("status") or {}

@@ -13,6 +13,7 @@ from pytest_k8sha.clusters.kube.streaming.execute import Executed, execute, uplo
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.pod_status import container_statuses
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.disaster_recovery.backup.databases import scratch_manifest
 from pytest_k8sha.disaster_recovery.backup.databases.dump_files import DUMPS
@@ -341,7 +342,7 @@ def raise_if_lost(pod: Object | None, cause: Exception | None = None) -> None:
     if pod is None:
         raise Inconclusive("the scratch pod was deleted during the restore") from cause
 
-    statuses = value_at(pod, "status.containerStatuses") or []
+    statuses = container_statuses(pod)
     reasons = [
         value_at(pod, "status.message"),
         *(value_at(status, "state.terminated.reason") for status in statuses),

@@ -11,7 +11,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.conditions import is_condition_true
 from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import annotations_of, value_at
 from pytest_k8sha.disaster_recovery.backup.manifests import tokens
@@ -69,7 +69,7 @@ def adapt(
 
 
 def _has_finished(job: Object) -> bool:
-    has_failed = condition(job, "Failed").get("status") == "True"
+    has_failed = is_condition_true(job, "Failed")
     return has_failed or bool(value_at(job, "status.completionTime"))
 
 

@@ -15,6 +15,7 @@ from pytest_k8sha.clusters.kube import normalize
 from pytest_k8sha.clusters.kube.manifests import ORDER
 from pytest_k8sha.clusters.providers.local import sealing
 from pytest_k8sha.core.errors import ApiError, K8shaError, NotEvaluated, UsageError, WaitTimeout
+from pytest_k8sha.core.kubernetes.conditions import conditions_of
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.wait import eventually
@@ -265,9 +266,7 @@ def _await_kinds(cluster: Cluster, applied: Mapping[Key, Object], restored: Rest
 
     def settled(name: str) -> dict[str, Object]:
         """Returns the conditions of a definition by type, once it is established or its names are refused."""
-        conditions = {
-            c["type"]: c for c in definitions.get(name).get("status", {}).get("conditions") or []
-        }
+        conditions = {c["type"]: c for c in conditions_of(definitions.get(name))}
         statuses = {kind: condition["status"] for kind, condition in conditions.items()}
         if statuses.get("Established") == "True" or statuses.get("NamesAccepted") == "False":
             return conditions

@@ -13,7 +13,7 @@ from pytest_k8sha.core.errors import WaitFailed, WaitTimeout
 from pytest_k8sha.core.kubernetes import pod_resources
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
-from pytest_k8sha.core.kubernetes.owners import controller
+from pytest_k8sha.core.kubernetes.owners import is_daemon_set_pod
 from pytest_k8sha.core.kubernetes.quantity import format_quantity, parse
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.disaster_recovery.backup.namespaces.method import RestoreFailed
@@ -133,7 +133,7 @@ def _placement(pod: Object) -> Object:
 
     affinity = placement.get("affinity", {})
     affinity.pop("podAffinity", None)  # the pods that it asks for are restored later
-    if controller(pod).get("kind") == "DaemonSet":
+    if is_daemon_set_pod(pod):
         affinity.pop("nodeAffinity", None)  # it names a node of the original cluster
     return placement
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import WaitFailed, WaitTimeout
-from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
+from pytest_k8sha.core.kubernetes.conditions import is_condition_true, is_ready
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.text import listed
@@ -101,7 +101,7 @@ def _await_application(
 def must_become_ready(obj: Object, *, is_restored: bool) -> bool:
     """Whether a restore waits for an object, which has its status from the time of the backup."""
     if is_custom(obj):
-        is_available = condition(obj, "Available").get("status") == "True"
+        is_available = is_condition_true(obj, "Available")
         return is_restored and (is_ready(obj) or is_available)
     if not is_workload(obj) or is_being_deleted(obj):
         return False

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
+from pytest_k8sha.core.kubernetes.conditions import condition, is_condition_true, is_ready
 from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_status import waiting_reason
@@ -350,7 +350,7 @@ def _ready_at_backup(workload: Object) -> int | None:
     status = workload.get("status") or {}
     if workload["kind"] == "Pod" and status.get("phase"):
         return int(is_ready(workload))
-    if condition(workload, "Failed").get("status") == "True":
+    if is_condition_true(workload, "Failed"):
         return 0
     if not status.get("observedGeneration"):
         return None

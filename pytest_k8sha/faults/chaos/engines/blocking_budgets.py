@@ -11,7 +11,11 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.owners import controller
-from pytest_k8sha.core.kubernetes.pod_status import container_statuses, is_serving, is_terminated
+from pytest_k8sha.core.kubernetes.pod_status import (
+    all_container_statuses,
+    is_serving,
+    is_terminated,
+)
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.faults.chaos import preflight
 from pytest_k8sha.faults.chaos.effects.meters import name_of
@@ -216,7 +220,7 @@ def _is_broken(pod: Object) -> bool:
 
 
 def _backs_off(pod: Object) -> bool:
-    containers = [*(value_at(pod, "status.initContainerStatuses") or []), *container_statuses(pod)]
+    containers = all_container_statuses(pod)
     return any(
         "BackOff" in (value_at(container, "state.waiting.reason") or "") for container in containers
     )

@@ -10,8 +10,9 @@ from pytest_k8sha.clusters.cleanup.undo import Undo
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, RequestError, UsageError
 from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.node_status import is_cordoned
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
-from pytest_k8sha.core.kubernetes.owners import controller
+from pytest_k8sha.core.kubernetes.owners import stays_on_node
 from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.faults.chaos import preflight
 from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Plan, Target
@@ -123,7 +124,7 @@ class NodesEngine:
 
         budgets = self._cluster.resource("policy/v1", "PodDisruptionBudget").list()
         on_nodes = [p for p in pods if p["spec"].get("nodeName") in lost]
-        uids = [p["metadata"]["uid"] for p in on_nodes if not _is_skipped_by_drain(p)]
+        uids = [p["metadata"]["uid"] for p in on_nodes if not stays_on_node(p)]
         risks = preflight.pod_risks([p for p in pods if preflight.runs(p)], budgets, uids)
         del risks["system"]  # every node runs system pods
         if order.spec.action == "drain":
@@ -180,7 +181,7 @@ class NodesEngine:
             if node is None:
                 return Observation(holds=None, seen=f"{target} no longer exists")
             if action in {"cordon", "drain"}:
-                if not (node.get("spec") or {}).get("unschedulable"):
+                if not is_cordoned(node):
                     return Observation(holds=False, seen=f"{target} is still schedulable")
             elif is_ready(node):
                 return Observation(holds=False, seen=f"{target} is Ready")
@@ -221,7 +222,7 @@ class NodesEngine:
         """Returns the pods to evict. Pods without a controller go to `left`, as with `kubectl drain`."""
         names = {target.name for target in plan.targets}
         on_nodes = [p for p in pods if p["spec"].get("nodeName") in names]
-        evictable = [p for p in on_nodes if not _is_skipped_by_drain(p) and preflight.runs(p)]
+        evictable = [p for p in on_nodes if not stays_on_node(p) and preflight.runs(p)]
         if self._only:
             evictable = [
                 p
@@ -279,11 +280,6 @@ class NodesEngine:
                 self.evicted[target] = clock.now()
                 self.blocked.pop(target, None)
                 self._waiting.discard(target)
-
-
-def _is_skipped_by_drain(pod: Object) -> bool:
-    """Whether a drain skips the pod: a DaemonSet pod or a static pod (`kubectl drain --ignore-daemonsets`)."""
-    return controller(pod).get("kind") in {"DaemonSet", "Node"}
 
 
 def _taints(node: Object) -> set[str]:

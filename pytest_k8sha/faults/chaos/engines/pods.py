@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import ApiError, Inconclusive, UsageError
-from pytest_k8sha.core.kubernetes.objects import Object, labels_of
+from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, labels_of
 from pytest_k8sha.core.kubernetes.pod_status import container_statuses, is_serving
 from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.registry import ExtensionPoint
@@ -180,7 +180,7 @@ class PodsEngine:
         for target in plan.targets:
             pod = current.get(target.uid)
             if action in {"delete", "kill", "evict"}:
-                if pod is not None and not pod["metadata"].get("deletionTimestamp"):
+                if pod is not None and not is_being_deleted(pod):
                     return Observation(holds=False, seen=f"{target} still exists")
             elif pod is None:
                 return Observation(holds=None, seen=f"{target} was deleted unexpectedly")

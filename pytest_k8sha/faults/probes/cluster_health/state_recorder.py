@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING, Any, Self
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import RequestError
-from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
 from pytest_k8sha.core.kubernetes.endpoints import ready_endpoints, service_name_of
-from pytest_k8sha.core.kubernetes.objects import value_at
-from pytest_k8sha.core.kubernetes.pod_status import restart_count
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
+from pytest_k8sha.core.kubernetes.pod_status import all_container_statuses, restart_count
 from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.faults.probes.cluster_health.transition import ObservedTransition
@@ -60,7 +60,7 @@ class PodState:
             node=str(spec.get("nodeName") or ""),
             labels=meta.get("labels") or {},
             ready=is_ready(pod),
-            leaving=bool(meta.get("deletionTimestamp")),
+            leaving=is_being_deleted(pod),
             restarts=restart_count(pod),
             address=str(status.get("podIP") or ""),
             trouble=trouble(pod),
@@ -69,11 +69,7 @@ class PodState:
 
 def trouble(pod: Mapping[str, Any]) -> str:
     """Returns why a pod is not running, as the scheduler or the kubelet reports it, or an empty string."""
-    status = pod.get("status") or {}
-    for container in [
-        *(status.get("initContainerStatuses") or []),
-        *(status.get("containerStatuses") or []),
-    ]:
+    for container in all_container_statuses(pod):
         waiting = (container.get("state") or {}).get("waiting") or {}
         # These two reasons are part of every normal start.
         if waiting.get("reason") and waiting["reason"] not in {
@@ -82,9 +78,9 @@ def trouble(pod: Mapping[str, Any]) -> str:
         }:
             return f"{waiting['reason']}: {waiting.get('message', '')}".rstrip(": ")
 
-    for condition in status.get("conditions") or []:
-        if condition.get("type") == "PodScheduled" and condition.get("status") == "False":
-            return f"{condition.get('reason')}: {condition.get('message')}"
+    scheduled = condition(pod, "PodScheduled")
+    if scheduled.get("status") == "False":
+        return f"{scheduled.get('reason')}: {scheduled.get('message')}"
     return ""
 
 

@@ -8,7 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
+from pytest_k8sha.core.kubernetes.conditions import condition
 from pytest_k8sha.core.kubernetes.endpoints import ready_endpoints
+from pytest_k8sha.core.kubernetes.node_status import is_cordoned
 from pytest_k8sha.core.kubernetes.objects import Object, labels_of, name_of
 from pytest_k8sha.core.kubernetes.pod_status import container_statuses, restart_count
 
@@ -146,11 +148,10 @@ def keys(obj: Object) -> tuple[str, bool]:
 
 
 def node(obj: Object) -> tuple[str, bool]:
-    conditions = {c["type"]: c.get("status") for c in obj.get("status", {}).get("conditions") or []}
     labels = labels_of(obj)
     taints = [f"{t.get('key')}:{t.get('effect')}" for t in obj.get("spec", {}).get("taints") or []]
-    cordoned = ", cordoned" if obj.get("spec", {}).get("unschedulable") else ""
-    ready = conditions.get("Ready")
+    cordoned = ", cordoned" if is_cordoned(obj) else ""
+    ready = condition(obj, "Ready").get("status")
     line = f"{name_of(obj)}: Ready={ready}, zone {labels.get('topology.kubernetes.io/zone', 'none')}{cordoned}"
     return line + (f", taints {', '.join(taints)}" if taints else ""), ready != "True"
 

@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
-from pytest_k8sha.core.kubernetes.owners import controller
+from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.owners import controller_name
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.rules.tenancy.network import namespace_labels, unevaluated
 from pytest_k8sha.rules.tenancy.network.addon_policies import AddonPolicies
@@ -50,7 +50,6 @@ ROWS = 5000
 """The maximum number of rows of `CONNECTIONS`. Beyond it, the tenants that cannot reach a workload share a row."""
 
 HOST_NETWORK = "uses the host network, where no NetworkPolicy applies"
-HASH = "pod-template-hash"
 
 
 @dataclass
@@ -468,9 +467,3 @@ def _pod_selectors(rules: Rules) -> Iterator[Selector]:
         for rule in admin_policy.spec.every_rule:
             subjects += rule.peers
         yield from (subject.pods.pod_selector for subject in subjects if subject.pods)
-
-
-def controller_name(pod: Mapping[str, Any]) -> str:
-    """Returns the controller's name without the pod-template-hash suffix: for a ReplicaSet, the Deployment's name."""
-    name = str(controller(pod).get("name") or name_of(pod))
-    return name.removesuffix(f"-{labels_of(pod).get(HASH, '')}")

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.owners import controller_name
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.model import nonce
@@ -16,7 +17,6 @@ from pytest_k8sha.rules.tenancy.network.cluster_view import account_of
 from pytest_k8sha.rules.tenancy.network.endpoints import Labels, Namespace, Pod
 from pytest_k8sha.rules.tenancy.network.probing import client_pods, probe_pods
 from pytest_k8sha.rules.tenancy.network.reachability import Reachability
-from pytest_k8sha.rules.tenancy.network.tenant_connections import controller_name
 
 if TYPE_CHECKING:
     from contextlib import ExitStack

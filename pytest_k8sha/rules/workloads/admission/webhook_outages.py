@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.containers import all_containers
-from pytest_k8sha.core.kubernetes.owners import controller
+from pytest_k8sha.core.kubernetes.owners import controller, is_mirror_pod
 from pytest_k8sha.rules.workloads.admission import admission_requests
 from pytest_k8sha.rules.workloads.admission.admission_requests import NAME_LABEL, Request
 from pytest_k8sha.rules.workloads.admission.webhooks import RULE, Hook
@@ -51,7 +51,7 @@ class ClusterState:
         by_controller = {}
         for pod in self.pods:
             namespace = pod["metadata"]["namespace"]
-            if namespace in SYSTEM_NAMESPACES and controller(pod).get("kind") != "Node":
+            if namespace in SYSTEM_NAMESPACES and not is_mirror_pod(pod):
                 by_controller[namespace, controller(pod).get("name")] = pod
 
         requests: list[Request] = []

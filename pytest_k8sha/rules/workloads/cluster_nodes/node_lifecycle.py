@@ -7,6 +7,7 @@ from functools import cache
 from typing import Any
 
 from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted
 from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import by_priority
 from pytest_k8sha.rules.workloads.model import age
 
@@ -43,7 +44,7 @@ def transition(node: Mapping[str, Any]) -> str:
     changed = age(ready["lastTransitionTime"]) if ready.get("lastTransitionTime") else created
     taints = {taint["key"] for taint in (node.get("spec") or {}).get("taints") or []}
     removers = [name for taint, name in removal_taints().items() if taint in taints]
-    if removers or meta.get("deletionTimestamp"):
+    if removers or is_being_deleted(node):
         state = f"being removed by {removers[0]}" if removers else "being removed"
         return state if changed < GRACE else ""
 

@@ -6,8 +6,8 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, value_at
-from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
+from pytest_k8sha.core.kubernetes.owners import is_mirror_pod
 
 ETCD_ROLE = "node-role.kubernetes.io/etcd"
 _API_SERVER_ROLES = (
@@ -41,15 +41,9 @@ def is_control_plane(node: Mapping[str, Any]) -> bool:
     return runs_api_server(node) or runs_etcd(node)
 
 
-def is_static(pod: Mapping[str, Any]) -> bool:
-    """Whether this is the mirror of a pod that the kubelet runs from a file."""
-    is_mirror = "kubernetes.io/config.mirror" in annotations_of(pod)
-    return is_mirror or owner_of(pod).get("kind") == "Node"
-
-
 def component_of(pod: Mapping[str, Any]) -> str:
     """The control plane component that a static pod runs, such as ``etcd``; empty for any other pod."""
-    if not is_static(pod):
+    if not is_mirror_pod(pod):
         return ""
     labels = labels_of(pod)
     matches = (_COMPONENT.fullmatch(labels.get(key, "")) for key in ("component", "k8s-app", "app"))

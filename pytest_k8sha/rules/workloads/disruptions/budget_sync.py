@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.conditions import conditions_of
 from pytest_k8sha.core.kubernetes.disruption_budgets import needs_scale
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
@@ -50,7 +51,7 @@ def sync_failure(inventory: Inventory, budget: Object, workloads: list[Workload]
 
 
 def _sync_message(budget: Object) -> str:
-    for condition in (budget.get("status") or {}).get("conditions") or []:
+    for condition in conditions_of(budget):
         if condition.get("reason") == "SyncFailed":
             return str(condition.get("message", ""))
     return ""

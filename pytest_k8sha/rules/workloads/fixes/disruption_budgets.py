@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.fix import Change, Fix
 from pytest_k8sha.core.kubernetes.disruption_budgets import desired_healthy
-from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.rollouts import max_unavailable
 from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import selected_replicas
@@ -28,9 +28,7 @@ def selects_only(inventory: Inventory, selector: Object | None, workload: Worklo
     indexes = inventory.indexes
     selected = indexes.pod_labels(workload.namespace).select(selector)
     # One pod more than the workload has is enough to tell, and a broad selector can match thousands.
-    live = islice(
-        (pod for pod in selected if not pod["metadata"].get("deletionTimestamp")), len(pods) + 1
-    )
+    live = islice((pod for pod in selected if not is_being_deleted(pod)), len(pods) + 1)
     templates = indexes.template_labels(workload.namespace).select(selector)
     return {*map(id, live)} == {*map(id, pods)} and all(other is workload for other in templates)
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.commands import command
-from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.conditions import condition, is_condition_false
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.text import listed
@@ -45,7 +45,7 @@ def symptoms(state: ClusterState) -> Iterator[Symptom]:
 def unavailable(state: ClusterState) -> list[Object]:
     """Returns the APIServices that the API server cannot reach."""
     services = state.of_kind("apiregistration.k8s.io", "APIService")
-    return [obj for obj in services if condition(obj, "Available").get("status") == "False"]
+    return [obj for obj in services if is_condition_false(obj, "Available")]
 
 
 def of_service(state: ClusterState, api_service: Object) -> Symptom:

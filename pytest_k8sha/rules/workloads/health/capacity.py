@@ -6,7 +6,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
+from pytest_k8sha.core.kubernetes.conditions import condition, conditions_of, is_ready
+from pytest_k8sha.core.kubernetes.node_status import is_cordoned
 from pytest_k8sha.core.kubernetes.objects import annotations_of, value_at
 from pytest_k8sha.rules.workloads import remedies
 from pytest_k8sha.rules.workloads.cluster_nodes import node_lifecycle
@@ -63,7 +64,7 @@ def of_nodes(state: ClusterState) -> Iterator[Symptom]:
 
 def _grace_of_node(state: ClusterState, node: Object) -> float:
     """A node may take long while it joins, is removed, or is cordoned for maintenance."""
-    if value_at(node, "spec.unschedulable") or node_lifecycle.transition(node):
+    if is_cordoned(node) or node_lifecycle.transition(node):
         return IN_PROGRESS
     if state.age(node, created(node)) < IN_PROGRESS:
         return state.infrastructure_grace
@@ -127,7 +128,7 @@ def of_autoscalers(state: ClusterState) -> Iterator[Symptom]:
     for autoscaler in state.of_kind("autoscaling", "HorizontalPodAutoscaler"):
         yield from _at_maximum(state, autoscaler)
 
-        for item in polarity.failed(value_at(autoscaler, "status.conditions") or ()):
+        for item in polarity.failed(conditions_of(autoscaler)):
             # Simulated pods have no metrics.
             if item["type"] != "ScalingActive" or not state.is_simulated:
                 since = moment_of(item.get("lastTransitionTime"))

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
+from pytest_k8sha.core.kubernetes.conditions import condition, is_ready, true_conditions
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.model import ObjectRef
@@ -105,7 +105,7 @@ def _of_namespace(state: ClusterState, symptom: Symptom, contents: list[Object])
             causes=contents[:_MAX_CAUSES],
         )
 
-    reported = [c for c in value_at(namespace, "status.conditions") or () if c["status"] == "True"]
+    reported = true_conditions(namespace)
     if reported:
         remedy = f"{describe_command(namespace)} names what remains; {_FINALIZER_REMEDY}"
         return replace(symptom, text="; ".join(map(conditions.describe, reported)), remedy=remedy)

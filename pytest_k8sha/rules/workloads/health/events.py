@@ -11,7 +11,11 @@ from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.conditions import (
+    conditions_of,
+    finished_condition,
+    is_condition_false,
+)
 from pytest_k8sha.core.kubernetes.objects import group_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
@@ -132,8 +136,7 @@ def _is_about_creation(obj: Object, series: _Series) -> bool:
 def _has_recovered(state: ClusterState, obj: Object, series: _Series) -> bool:
     """Whether the object has finished, or has got what the warnings missed."""
     if obj["kind"] == "Pod" or is_run(obj):
-        ends = (condition(obj, name).get("status") for name in ("Complete", "Failed"))
-        if is_terminated(obj) or "True" in ends:
+        if is_terminated(obj) or finished_condition(obj):
             return True
 
     if _is_about_creation(obj, series):
@@ -141,7 +144,7 @@ def _has_recovered(state: ClusterState, obj: Object, series: _Series) -> bool:
     if series.latest["reason"] == "ProvisioningFailed":
         return bool(value_at(obj, "status.phase") == "Bound")
 
-    summary = polarity.healthy_summary(value_at(obj, "status.conditions") or ())
+    summary = polarity.healthy_summary(conditions_of(obj))
     return moment_of(summary.get("lastTransitionTime")) >= series.last
 
 
@@ -186,7 +189,4 @@ def _is_waiting(obj: Object) -> bool:
     """Whether the status of an object confirms that something is missing."""
     if value_at(obj, "spec.type") == "LoadBalancer" or obj["kind"] == "Ingress":
         return not value_at(obj, "status.loadBalancer.ingress")
-    return (
-        value_at(obj, "status.phase") == "Pending"
-        or condition(obj, "Ready").get("status") == "False"
-    )
+    return value_at(obj, "status.phase") == "Pending" or is_condition_false(obj, "Ready")

@@ -8,9 +8,14 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.verbs import failures
 from pytest_k8sha.core.commands import command
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
+from pytest_k8sha.core.kubernetes.conditions import condition, conditions_of, is_ready
 from pytest_k8sha.core.kubernetes.objects import group_of, is_being_deleted, name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.pod_status import (
+    CANNOT_START,
+    all_container_statuses,
+    is_terminated,
+)
 from pytest_k8sha.rules.workloads.health import conditions
 from pytest_k8sha.rules.workloads.health.scheduling import Scheduling
 from pytest_k8sha.rules.workloads.health.state import (
@@ -47,11 +52,11 @@ def symptoms(state: ClusterState) -> Iterator[Symptom]:
     evicted = []
     for pod in state.of_kind("", "Pod"):
         status = pod.get("status") or {}
-        if status.get("phase") in {"Succeeded", "Failed"}:
+        if is_terminated(pod):
             if status.get("reason", "").startswith(_EVICTED):
                 evicted.append(pod)
         elif pod["spec"].get("nodeName"):
-            yield from _of_containers(state, pod, status)
+            yield from _of_containers(state, pod)
         elif not (waits_on_purpose(pod) or is_being_deleted(pod)):
             unscheduled.append(pod)
 
@@ -72,14 +77,13 @@ def waits_on_purpose(pod: Object) -> bool:
     return bool(spec.get("schedulingGates")) or spec.get("priority", 0) < 0
 
 
-def _of_containers(state: ClusterState, pod: Object, status: Object) -> Iterator[Symptom]:
-    for key in ("initContainerStatuses", "containerStatuses"):
-        for container in status.get(key) or ():
-            if container.get("restartCount", 0) >= KILLS:
-                yield from _of_restarts(state, pod, container)
-            if not container.get("ready"):
-                yield from _of_waiting(state, pod, container)
-                yield from _of_unready_member(state, pod, container)
+def _of_containers(state: ClusterState, pod: Object) -> Iterator[Symptom]:
+    for container in all_container_statuses(pod):
+        if container.get("restartCount", 0) >= KILLS:
+            yield from _of_restarts(state, pod, container)
+        if not container.get("ready"):
+            yield from _of_waiting(state, pod, container)
+            yield from _of_unready_member(state, pod, container)
 
 
 def _of_unready_member(state: ClusterState, pod: Object, container: Object) -> Iterator[Symptom]:
@@ -101,7 +105,7 @@ def _of_unready_member(state: ClusterState, pod: Object, container: Object) -> I
 
 def _of_waiting(state: ClusterState, pod: Object, container: Object) -> Iterator[Symptom]:
     waiting = value_at(container, "state.waiting") or {}
-    if waiting.get("reason") in failures.CANNOT_START:
+    if waiting.get("reason") in CANNOT_START:
         grace = state.grace
     elif waiting.get("reason") == "ContainerCreating":
         grace = IN_PROGRESS
@@ -188,7 +192,7 @@ def _of_evictions(state: ClusterState, pods: list[Object]) -> Iterator[Symptom]:
 
 
 def _last_change(pod: Object) -> float:
-    times = [item.get("lastTransitionTime") for item in pod["status"].get("conditions") or ()]
+    times = [item.get("lastTransitionTime") for item in conditions_of(pod)]
     return max(map(moment_of, times), default=0.0) or created(pod)
 
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.listing.summaries import END_TIMES, START_TIMES
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.conditions import is_condition_true
 from pytest_k8sha.core.kubernetes.image_names import image_of
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.rules.workloads.health import conditions, fields
@@ -88,13 +88,13 @@ def _last_failure(state: ClusterState, series: list[Object]) -> Symptom | None:
         series, key=lambda run: (_started(run) or created(run), name_of(run)), reverse=True
     ):
         for symptom in conditions.of_object(state, run):
-            if symptom.grace < IN_PROGRESS or condition(run, "Failed").get("status") == "True":
+            if symptom.grace < IN_PROGRESS or is_condition_true(run, "Failed"):
                 return symptom
 
         status = run["status"]
         has_succeeded = (
             str(status.get("phase")).lower() in {"succeeded", "completed"}
-            or condition(run, "Complete").get("status") == "True"
+            or is_condition_true(run, "Complete")
             or fields.has_succeeded(run)
         )
         if has_succeeded or any(key in status for key in END_TIMES):

@@ -11,7 +11,7 @@ from pytest_k8sha.core.kubernetes import node_affinity, selectors
 from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
 from pytest_k8sha.core.kubernetes.label_index import SelectorIndex
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of
-from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.owners import is_daemon_set_pod
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.workloads.cluster_nodes.node_lifecycle import is_temporary
@@ -75,7 +75,7 @@ class Scheduling:
                 symptom, text=cause.text, remedy=cause.remedy, grace=grace, is_explained=True
             )
 
-        if owner_of(pod).get("kind") != "DaemonSet" and state.may_get_node(pod["spec"]):
+        if not is_daemon_set_pod(pod) and state.may_get_node(pod["spec"]):
             return replace(symptom, grace=IN_PROGRESS)
         return symptom
 

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.listing.summaries import END_TIMES, SCHEDULE_LABELS
 from pytest_k8sha.clusters.kube.simulated_nodes import is_simulated
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.conditions import conditions_of
 from pytest_k8sha.core.kubernetes.objects import (
     annotations_of,
     group_of,
@@ -291,7 +292,7 @@ def _is_paused(obj: Object) -> bool:
         k for k, value in annotations_of(obj).items() if value.lower() in {"true", "on", ""}
     ]
     switches.append(str(value_at(obj, "status.phase")))
-    for condition in value_at(obj, "status.conditions") or ():
+    for condition in conditions_of(obj):
         if condition.get("status") == "True":
             switches.append(condition["type"].removeprefix("Reconciliation"))
     return any(map(_PAUSE.fullmatch, switches))

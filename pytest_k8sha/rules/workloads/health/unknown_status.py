@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.listing.summaries import FIELDS, PARTS
-from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.conditions import conditions_of
 from pytest_k8sha.rules.workloads.health import conditions, fields, node_conditions, polarity
 from pytest_k8sha.rules.workloads.health.fields import Meaning
 
@@ -29,7 +29,7 @@ def node_condition_types(state: ClusterState) -> set[str]:
     """Returns the types of the conditions that apply to some node, and may or may not be faults."""
     types = set()
     for node in state.of_kind("", "Node"):
-        for condition in value_at(node, "status.conditions") or ():
+        for condition in conditions_of(node):
             if condition.get("status") == "True" and not node_conditions.is_known(
                 condition["type"]
             ):

@@ -12,7 +12,9 @@ from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes import node_affinity, pod_resources, quantity, taints
 from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.node_status import is_cordoned
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.pod_status import all_container_statuses
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.workloads.cluster_nodes.node_lifecycle import GRACE
 from pytest_k8sha.rules.workloads.node_pools import generations
@@ -226,7 +228,7 @@ def _split(nodes: Sequence[Object], has: Callable[[Object], bool]) -> _Split | N
     new = nodes[count:]
     # Nodes that were created together are no generations, and cordoned ones get no pods.
     is_newer = generations.order(new[0]) > generations.order(old[0])
-    if not is_newer or all(map(generations.is_cordoned, new)):
+    if not is_newer or all(map(is_cordoned, new)):
         return None
     return _Split(old, new)
 
@@ -288,10 +290,9 @@ def _minds_taint(key: str, node: Object, pod: Object) -> bool:
 
 def _fails_to_start(pod: Object) -> bool:
     """Whether a container crashes or lacks its image, as it does if the image is for another architecture."""
-    for field in ("initContainerStatuses", "containerStatuses"):
-        for status in value_at(pod, f"status.{field}") or ():
-            if value_at(status, "state.waiting.reason") in {"CrashLoopBackOff", "ImagePullBackOff"}:
-                return True
+    for status in all_container_statuses(pod):
+        if value_at(status, "state.waiting.reason") in {"CrashLoopBackOff", "ImagePullBackOff"}:
+            return True
     return False
 
 

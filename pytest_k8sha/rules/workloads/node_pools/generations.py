@@ -9,6 +9,7 @@ from functools import cached_property
 
 from pytest_k8sha.core.kubernetes import taints
 from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.node_status import is_cordoned
 from pytest_k8sha.core.kubernetes.objects import Object, labels_of, name_of, value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads.cluster_nodes.node_lifecycle import is_temporary, removal_taints
@@ -97,10 +98,6 @@ def _is_alike(old: Pool, new: Pool) -> bool:
 def order(node: Object) -> tuple[str, bool]:
     """The sort key for the oldest node first. Within a second, a cordoned node counts as older."""
     return node["metadata"].get("creationTimestamp", ""), not is_cordoned(node)
-
-
-def is_cordoned(node: Object) -> bool:
-    return bool(value_at(node, "spec.unschedulable"))
 
 
 def instance_type(node: Object) -> str:

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.pod_status import IMAGE_ERRORS, all_container_statuses
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
@@ -16,17 +17,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.model import Inventory
-
-REASONS = frozenset(
-    {
-        "ErrImagePull",
-        "ImagePullBackOff",
-        "InvalidImageName",
-        "ErrImageNeverPull",
-        "ImageInspectError",
-    }
-)
-"""Why a container waits for its image (``pkg/kubelet/images/types.go``)."""
 
 
 @check(
@@ -85,13 +75,9 @@ def _judge_pulls(owner: object, pods: list[Object]) -> Finding:
 
 def _unpulled_images(pod: dict[str, Any]) -> Iterator[tuple[str, str, str]]:
     """Yields the image, reason and message of each container that is waiting for its image."""
-    status = pod.get("status") or {}
-    for container in [
-        *(status.get("initContainerStatuses") or []),
-        *(status.get("containerStatuses") or []),
-    ]:
+    for container in all_container_statuses(pod):
         state = (container.get("state") or {}).get("waiting") or {}
-        if state.get("reason") in REASONS:
+        if state.get("reason") in IMAGE_ERRORS:
             yield (
                 container.get("image", ""),
                 state["reason"],

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.conditions import finished_condition
 from pytest_k8sha.core.kubernetes.label_index import LabelIndex
 from pytest_k8sha.core.kubernetes.objects import annotations_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
@@ -47,4 +47,4 @@ def _will_run(job: Object) -> bool:
         events = {event.strip() for event in hooks[0].split(",")}
         return not events <= {"pre-install", "post-install", "pre-delete", "post-delete"}
 
-    return all(condition(job, name).get("status") != "True" for name in ("Complete", "Failed"))
+    return finished_condition(job) is None

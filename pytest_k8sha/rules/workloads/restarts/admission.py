@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock, commands
 from pytest_k8sha.core.errors import ApiError, Inconclusive
 from pytest_k8sha.core.kubernetes import pod_quotas
+from pytest_k8sha.core.kubernetes.conditions import conditions_of
 from pytest_k8sha.core.kubernetes.objects import Object, labels_of, value_at
 from pytest_k8sha.core.kubernetes.versions import pod_security_minor
 from pytest_k8sha.rules.workloads.admission import admission_requests, match_conditions
@@ -202,7 +203,7 @@ class Admission:
 
         That is known only from a pod of the current template, from a FailedCreate condition, or from a dry run.
         """
-        conditions = (pod.workload.obj.get("status") or {}).get("conditions") or ()
+        conditions = conditions_of(pod.workload.obj)
         if (
             pod.sample
             or not result.is_failed

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import Object, labels_of, value_at
-from pytest_k8sha.core.kubernetes.owners import controller
+from pytest_k8sha.core.kubernetes.owners import controller, is_mirror_pod
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.model import ObjectRef
@@ -156,7 +156,7 @@ class ColdStart:
         """Yields each component that a pod needs in order to start, and why."""
         spec = pod["spec"]
         namespace = pod["metadata"]["namespace"]
-        if controller(pod).get("kind") != "Node":  # a static pod starts without the API server
+        if not is_mirror_pod(pod):  # a static pod starts without the API server
             home = self._lookup.find("Namespace", namespace) or {"metadata": {"name": namespace}}
             requests = list(admission_requests.to_start(pod, home))
             for hook in self._hooks:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.objects import Object, value_at
+from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.rules.workloads.pod_specs.pod_references import Reference, references
 
@@ -162,7 +162,7 @@ def _problems(
             yield pod.failed(
                 code, observation, f"restore the key in {label}", "refer to a key that exists"
             )
-        elif kind == _CLAIM and obj["metadata"].get("deletionTimestamp"):
+        elif kind == _CLAIM and is_being_deleted(obj):
             yield pod.failed(
                 f"claim-terminating:{name}",
                 f"{label} is being deleted: no new pod can mount it, and it disappears when its pods stop",

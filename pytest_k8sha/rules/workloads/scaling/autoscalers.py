@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.conditions import conditions_of
 from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.core.safety.free_text import redact_text
@@ -173,8 +174,7 @@ IDLE = {
 def _failed_condition(scaler: Object, *, real: bool) -> Object | None:
     """Returns the condition that stops an autoscaler. None if it works or its target is scaled to 0."""
     required = IDLE.keys() if real else IDLE.keys() - {"ScalingActive"}
-    conditions: list[Object] = (scaler.get("status") or {}).get("conditions") or []
-    for condition in conditions:
+    for condition in conditions_of(scaler):
         is_false = condition["type"] in required and condition["status"] == "False"
         # The controller reports ScalingDisabled for a target with 0 replicas.
         if is_false and condition.get("reason") != "ScalingDisabled":

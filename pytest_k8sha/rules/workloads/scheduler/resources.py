@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.kubernetes import pod_resources
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
-from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.owners import stays_on_node
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.rules.workloads.scheduler.topology import PLACES
 from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names
@@ -184,8 +184,7 @@ class NodeResources:
             if spec.get("nodeName") not in nodes or is_terminated(pod) or is_being_deleted(pod):
                 continue
 
-            # A Node owns the mirror pods of its static pods.
-            can_move = owner_of(pod).get("kind") not in {"DaemonSet", "Node"}
+            can_move = not stays_on_node(pod)
             requests = Counter(self.requests(spec, pod["metadata"]["namespace"]))
             scheduled.append(
                 _ScheduledPod(spec["nodeName"], spec.get("priority", 0), can_move, requests)

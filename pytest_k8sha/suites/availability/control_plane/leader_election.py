@@ -13,6 +13,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, RequestError, WaitTimeout
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.kubernetes.flags import boolean_flag, command_line
+from pytest_k8sha.core.kubernetes.owners import is_mirror_pod
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.faults.chaos.engines.control_plane import DONE, MembersEngine
@@ -147,9 +148,7 @@ def check_leaders_elected(cluster: Cluster, judge: Judge) -> None:
     service = managed_control_plane.find(cluster)
     leases, now = renewed_leases(cluster)
     judge.add(judge_leaders(leases, now, operator=service.name if service else ""))
-    judge_flags(
-        judge, filter(node_roles.is_static, cluster.snapshot.list("v1", "Pod", "kube-system"))
-    )
+    judge_flags(judge, filter(is_mirror_pod, cluster.snapshot.list("v1", "Pod", "kube-system")))
 
 
 def judge_flags(judge: Judge, pods: Iterable[Mapping[str, Any]]) -> None:

@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, RequestError, WaitTimeout
 from pytest_k8sha.core.finding import Subject
-from pytest_k8sha.core.kubernetes.conditions import is_ready
-from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
+from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, name_of
 from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.faults.chaos.engines.nodes import NodesEngine
 from pytest_k8sha.faults.chaos.faults import node_fault
@@ -278,10 +278,9 @@ def _other_node_conditions(cluster: Cluster, lost: Container[str]) -> dict[str, 
     readiness = {}
     for node in cluster.resource("v1", "Node").list():
         name = node["metadata"]["name"]
-        for condition in node["status"].get("conditions") or []:
-            if condition["type"] == "Ready" and name not in lost:
-                since = condition.get("lastTransitionTime")
-                readiness[name] = f"{condition['status']} since {since}"
+        ready = condition(node, "Ready")
+        if ready and name not in lost:
+            readiness[name] = f"{ready['status']} since {ready.get('lastTransitionTime')}"
     return readiness
 
 
@@ -408,7 +407,7 @@ class _Loss:
             subject.least = min(subject.least, ready_elsewhere)
 
             # Without its kubelet, an evicted pod stays Terminating.
-            is_evicted = all(pod["metadata"].get("deletionTimestamp") for pod in lost)
+            is_evicted = all(is_being_deleted(pod) for pod in lost)
             subject.evicted.look(so=is_evicted, asked=asked, answered=answered)
             is_replaced = subject.gone and ready_elsewhere >= subject.wanted
             subject.replaced.look(so=is_replaced, asked=asked, answered=answered)
@@ -489,7 +488,7 @@ class _Loss:
 
 
 def _why_unscheduled(pod: dict[str, Any]) -> str:
-    for condition in (pod.get("status") or {}).get("conditions") or []:
-        if condition.get("type") == "PodScheduled" and condition.get("status") == "False":
-            return f"{pod['metadata']['name']} is {condition.get('reason')}: {condition.get('message')}"
+    scheduled = condition(pod, "PodScheduled")
+    if scheduled.get("status") == "False":
+        return f"{name_of(pod)} is {scheduled.get('reason')}: {scheduled.get('message')}"
     return ""

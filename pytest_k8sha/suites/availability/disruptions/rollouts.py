@@ -18,12 +18,12 @@ from pytest_k8sha.clusters.cleanup.undo_names import IMAGES
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, K8shaError
 from pytest_k8sha.core.kubernetes.conditions import is_observed
+from pytest_k8sha.core.kubernetes.pod_status import IMAGE_ERRORS
 from pytest_k8sha.core.kubernetes.rollouts import is_complete, replica_counts
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.faults.chaos.lock import ClusterLock
 from pytest_k8sha.rules.workloads.model import Workload
-from pytest_k8sha.rules.workloads.pod_specs.images import REASONS
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -72,7 +72,7 @@ class Rollout:
         return [
             pod
             for pod in pods
-            if pod.uid not in self.old and pod.trouble.partition(":")[0] in REASONS
+            if pod.uid not in self.old and pod.trouble.partition(":")[0] in IMAGE_ERRORS
         ]
 
 

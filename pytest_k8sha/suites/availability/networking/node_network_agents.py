@@ -17,6 +17,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.kubernetes.objects import Object
+from pytest_k8sha.core.kubernetes.owners import owner_references
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually, wait_at_most
@@ -81,11 +82,7 @@ def agents(cluster: Cluster) -> dict[str, list[Object]]:
     """Returns the ready pods of known agents on the host network, by node."""
     pods_by_node: dict[str, list[Object]] = {}
     for pod in cluster.resource("v1", "Pod").list():
-        owners = [
-            o["name"]
-            for o in pod["metadata"].get("ownerReferences") or []
-            if o.get("kind") == "DaemonSet"
-        ]
+        owners = [o["name"] for o in owner_references(pod) if o.get("kind") == "DaemonSet"]
         is_agent = any(name.startswith(AGENT_PREFIXES) for name in owners)
         if is_agent and pod["spec"].get("hostNetwork") and is_serving(pod):
             pods_by_node.setdefault(pod["spec"]["nodeName"], []).append(pod)

@@ -12,6 +12,7 @@ from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.clusters.cleanup.undo_names import MARK
 from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, RequestError
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted
 from pytest_k8sha.core.kubernetes.selectors import required_labels
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.faults.probes.cluster_health.state_recorder import StateRecorder
@@ -139,7 +140,7 @@ def remove_marker(cluster: Cluster, undo_entry: Mapping[str, Any]) -> None:
     location = DataFolder(**undo_entry["place"])
     for pod in cluster.resource("v1", "Pod").list(location.namespace, labels=location.labels):
         is_running = (pod.get("status") or {}).get("phase") == "Running"
-        if is_running and not pod["metadata"].get("deletionTimestamp"):
+        if is_running and not is_being_deleted(pod):
             location.run(cluster, pod["metadata"]["name"], REMOVE, str(undo_entry["word"]))
 
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.usage import model
 from pytest_k8sha.clusters.usage.control_plane import DEFAULT_ETCD_QUOTA
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.node_status import is_schedulable
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.usage.figures import SAMPLE, Figure, Gap, Observation, size
@@ -58,7 +58,7 @@ def pod_slots(scope: Scope) -> Iterator[Observation]:
 def _takes_pods(node: Object) -> bool:
     # A serverless node is created for one pod.
     has_slots = resource(node.get("status"), "allocatable", "pods") > 1
-    return has_slots and is_ready(node) and not value_at(node, "spec.unschedulable")
+    return has_slots and is_schedulable(node)
 
 
 def _taints(node: Object) -> str:

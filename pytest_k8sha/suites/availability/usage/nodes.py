@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.usage import model
 from pytest_k8sha.core.kubernetes import pod_resources
 from pytest_k8sha.core.kubernetes.objects import name_of
-from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.owners import stays_on_node
 from pytest_k8sha.rules.usage.figures import SAMPLE, Figure, Gap, Observation, cores, size
 from pytest_k8sha.rules.workloads.unmanaged_pods import runs_to_completion
 from pytest_k8sha.suites.availability.usage.scope import NAME_PROMETHEUS, Scope, resource
@@ -138,7 +138,7 @@ def _runs_only_jobs(scope: Scope, nodes: list[Object]) -> bool:
         for pod in scope.pods_on(node):
             if runs_to_completion(pod):
                 has_jobs = True
-            elif owner_of(pod).get("kind") not in {"DaemonSet", "Node"}:
+            elif not stays_on_node(pod):
                 return False
     return has_jobs
 

@@ -13,11 +13,11 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.kubernetes.conditions import condition
 from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.owners import is_mirror_pod
 from pytest_k8sha.core.kubernetes.pod_status import long_running_statuses
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.rules.usage.figures import Figure
 from pytest_k8sha.rules.workloads.admission.injectors import proxy_names
-from pytest_k8sha.rules.workloads.cluster_nodes.node_roles import is_static
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -44,7 +44,7 @@ def figures(scope: Scope) -> Iterator[Figure]:
 def _figure(ref: ObjectRef, pod: Object) -> Figure | None:
     container = _last_to_start(pod)
     # The readiness of a control plane's pod follows that of its peers.
-    if not container or is_static(pod):
+    if not container or is_mirror_pod(pod):
         return None
 
     seconds = _seconds_until_ready(pod, container["name"])

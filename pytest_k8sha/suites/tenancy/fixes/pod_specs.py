@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import K8shaError
-from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.conditions import finished_condition
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
@@ -48,8 +48,7 @@ def _read(cluster: Cluster, namespace: str) -> Templates | None:
 
 def _creates_pods(obj: Mapping[str, Any]) -> bool:
     """Whether a controller's template counts. That of a Deployment's ReplicaSet or of a finished Job does not."""
-    finished = any(condition(obj, name).get("status") == "True" for name in ("Complete", "Failed"))
-    return not finished and controller(obj).get("kind") != "Deployment"
+    return not finished_condition(obj) and controller(obj).get("kind") != "Deployment"
 
 
 def token_users(cluster: Cluster, namespace: str, account: str) -> list[str] | None:

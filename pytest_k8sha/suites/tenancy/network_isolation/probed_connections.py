@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.owners import controller_name
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.network import unevaluated
@@ -20,7 +21,6 @@ from pytest_k8sha.rules.tenancy.network.probing import client_pods, probe_pods
 from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import Outcome, ProbeResult
 from pytest_k8sha.rules.tenancy.network.reachability import is_visitor
 from pytest_k8sha.rules.tenancy.network.rules import Rules
-from pytest_k8sha.rules.tenancy.network.tenant_connections import controller_name
 from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.remedies import ISOLATE_INGRESS

@@ -8,7 +8,12 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated, RequestError, WaitTimeout
+from pytest_k8sha.core.kubernetes.conditions import (
+    is_condition_true,
+    true_conditions,
+)
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, name_of
+from pytest_k8sha.core.kubernetes.owners import controller_name
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.text import listed
@@ -25,7 +30,6 @@ from pytest_k8sha.rules.tenancy.network.evaluate import default_action
 from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction, Policy
 from pytest_k8sha.rules.tenancy.network.policy_gaps import OUTSIDE
 from pytest_k8sha.rules.tenancy.network.rules import Rules
-from pytest_k8sha.rules.tenancy.network.tenant_connections import controller_name
 from pytest_k8sha.rules.tenancy.subjects import about_namespace, about_tenant
 from pytest_k8sha.suites.tenancy.fixes.network import isolate, no_fix_reason
 from pytest_k8sha.suites.tenancy.fixes.quotas import add_counts, decision
@@ -480,8 +484,7 @@ def _judge_namespace_deletion(
         if current is None:
             return "gone"
 
-        conditions = current.get("status", {}).get("conditions") or []
-        waiting = "; ".join(c["message"] for c in conditions if c.get("status") == "True")
+        waiting = "; ".join(c["message"] for c in true_conditions(current))
         if waiting != message:
             message = waiting
             since = deadline.spent
@@ -491,9 +494,7 @@ def _judge_namespace_deletion(
                 return "untouched"
             return ""
 
-        stuck = "NamespaceFinalizersRemaining" in {
-            c["type"] for c in conditions if c.get("status") == "True"
-        }
+        stuck = is_condition_true(current, "NamespaceFinalizersRemaining")
         if not stuck or deadline.spent - since <= STUCK_AFTER:
             return ""
 

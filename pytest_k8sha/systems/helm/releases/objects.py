@@ -15,7 +15,7 @@ from pytest_k8sha.core.kubernetes.objects import (
     name_of,
     value_at,
 )
-from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.owners import deployment_of, owner_of
 from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.core.wait import await_no_problem
@@ -62,9 +62,8 @@ def _belongs_to(pod: Object, workload: Object) -> bool:
         return workload["metadata"]["uid"] in {owner.get("uid"), pod["metadata"]["uid"]}
 
     # The selector alone is not enough: in many charts, it also selects the pods of Jobs.
-    labels = labels_of(pod)
-    replica_set = f"{name_of(workload)}-{labels.get('pod-template-hash')}"
-    return owner.get("name") == replica_set and selects(workload["spec"]["selector"], labels)
+    is_selected = selects(workload["spec"]["selector"], labels_of(pod))
+    return is_selected and deployment_of(pod) == name_of(workload)
 
 
 @dataclass(frozen=True)

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.verbs import failures
-from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.conditions import condition, is_condition_true
 from pytest_k8sha.systems.helm.releases import simulation
 from pytest_k8sha.systems.helm.releases.objects import pods_of
 from pytest_k8sha.whatif.change.manifests import Key
@@ -56,7 +56,7 @@ def diagnose(
         return PodFailure(key, "pod-refused", text, timeout=timeout)
 
     failure = next(failures.of_pods(pods, neighbours, events), None)
-    has_failed = condition(workload, "Failed").get("status") == "True"
+    has_failed = is_condition_true(workload, "Failed")
     if failure is None:
         if has_failed:
             reason = condition(workload, "Failed").get("reason")

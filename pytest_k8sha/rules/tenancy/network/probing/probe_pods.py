@@ -13,6 +13,7 @@ from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core.errors import NotEvaluated, RequestError, WaitTimeout
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.node_status import is_schedulable
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.settings import Settings
@@ -92,7 +93,7 @@ def usable_nodes(cluster: Cluster) -> list[Address]:
     for node in cluster.resource("v1", "Node").list():
         spec = node.get("spec", {})
         hard = any(t["effect"] in _HARD_TAINTS for t in spec.get("taints") or [])
-        if is_ready(node) and not hard and not spec.get("unschedulable"):
+        if is_schedulable(node) and not hard:
             nodes.append(address_of(node))
 
     return sorted(nodes, key=lambda a: a.node)

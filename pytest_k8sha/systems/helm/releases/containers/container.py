@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.pod_status import all_container_statuses
 from pytest_k8sha.systems.helm.releases.pod_failures import PodFailure
 
 if TYPE_CHECKING:
@@ -62,9 +63,8 @@ def containers_of(workload: Key, pods: list[Object]) -> list[Container]:
     containers = []
     for pod in pods:
         specs = {spec["name"]: dict(spec) for spec in all_containers(pod["spec"])}
-        for field in ("initContainerStatuses", "containerStatuses"):
-            for status in value_at(pod, f"status.{field}") or ():
-                containers.append(Container(workload, pod, specs[status["name"]], status))
+        for status in all_container_statuses(pod):
+            containers.append(Container(workload, pod, specs[status["name"]], status))
     return containers
 
 

@@ -6,8 +6,8 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import ApiError, NotEvaluated
-from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, name_of, value_at
-from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.objects import annotations_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.owners import owner_of, without_template_hash
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.faults.probes.data_loss.stores import READ_TIMEOUT, FileStore
@@ -184,4 +184,4 @@ def _replica(pod: Object) -> str:
     owner = owner_of(pod)
     if owner.get("kind") != "ReplicaSet":
         return name_of(pod)
-    return str(owner["name"]).removesuffix(labels_of(pod).get("pod-template-hash", ""))
+    return without_template_hash(owner["name"], pod) + "-"  # no pod has such a name
