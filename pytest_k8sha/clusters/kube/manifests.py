@@ -232,6 +232,11 @@ def _validate(
         for field, message in secret_problems(member)
     ]
     meta = member.get("metadata")
+    if isinstance(meta, dict) and isinstance(meta.get("name"), bool):
+        where = line_of(lines, member, ["metadata", "name"])
+        message = "a string is expected, not a boolean; put the value in quotes"
+        return [*problems, FileProblem(path, where, "metadata.name", message)]
+
     if not isinstance(meta, dict) or not (meta.get("name") or meta.get("generateName")):
         problems.append(
             FileProblem(

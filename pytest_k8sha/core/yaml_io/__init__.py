@@ -68,7 +68,7 @@ class _Dumper(_FastDumper):
     """Also quotes the strings that only kubectl would read as another type, such as ``y`` and ``1234e56``."""
 
     def resolve(self, kind: Any, value: Any, implicit: Any) -> Any:
-        tag = super().resolve(kind, value, implicit)  # type: ignore[no-untyped-call]
+        tag = super().resolve(kind, value, implicit)
         is_plain_string = tag == self.DEFAULT_SCALAR_TAG and implicit[0]
         if is_plain_string and yaml_scalars.needs_quotes(value):
             # PyYAML quotes a string if it would have any other tag without the quotes.

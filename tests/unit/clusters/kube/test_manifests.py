@@ -25,7 +25,7 @@ def problems_of(*paths: Path) -> list[FileProblem]:
 
 def test_files_and_folders_are_read_in_the_order_of_need(tmp_path: Path) -> None:
     """A namespace comes before what lies in it, whatever the file's order; `List` objects are taken apart."""
-    (tmp_path / "b.yml").write_text("apiVersion: v1\nkind: Namespace\nmetadata: {name: n}\n")
+    (tmp_path / "b.yml").write_text("apiVersion: v1\nkind: Namespace\nmetadata: {name: shop}\n")
     (tmp_path / "a.yaml").write_text(
         GOOD
         + "---\n---\napiVersion: v1\nkind: List\nitems:\n- {apiVersion: v1, kind: Secret, metadata: {name: s}}\n"
@@ -41,9 +41,9 @@ def test_a_key_that_is_given_twice_is_a_mistake(tmp_path: Path) -> None:
     assert (problem.line, problem.field) == (7, "a")
     assert "first on line 5" in problem.message
     path.write_text(
-        "x: &x {a: 1}\napiVersion: v1\nkind: K\nmetadata: {name: a, <<: *x, y: {<<: *x, a: 2}}\n"
+        "x: &x {a: 1}\napiVersion: v1\nkind: K\nmetadata: {name: a, <<: *x, z: {<<: *x, a: 2}}\n"
     )
-    assert load([path])[0]["metadata"] == {"a": 1, "name": "a", "y": {"a": 2}}
+    assert load([path])[0]["metadata"] == {"a": 1, "name": "a", "z": {"a": 2}}
 
 
 def test_all_mistakes_of_all_files_are_reported(tmp_path: Path) -> None:
@@ -79,7 +79,7 @@ def test_a_value_cannot_become_structure(
 ) -> None:
     """Placeholders are filled in the parsed strings, so that a value with quotes, newlines or `${x}` stays a text."""
     path = tmp_path_factory.mktemp("m") / "m.yaml"
-    path.write_text(GOOD + "data: {k: '<${tenant}>', '${tenant}!': v, n: 3}\n")
+    path.write_text(GOOD + "data: {k: '<${tenant}>', '${tenant}!': v, 'n': 3}\n")
     (loaded,) = load([path], {"tenant": value})
     assert loaded["data"]["n"] == 3
     assert f"<{value}>" in loaded["data"].values()
@@ -151,7 +151,7 @@ def test_plain_words_are_read_as_kubernetes_reads_them() -> None:
     assert document == {**texts, "mode": 0o644, "share": 0.5}
 
 
-@pytest.mark.parametrize("text", ["a: {{ value }}", "[a]: b", "a: !!binary eA==", "a: !!set {x}"])
+@pytest.mark.parametrize("text", ["a: {{ value }}", "[a]: b", "a: !!binary e", "a: .inf"])
 def test_what_no_object_can_hold_is_a_mistake(text: str) -> None:
     """The expression of a template that was not rendered, and values that JSON has none of: told with their line."""
     problems: list[FileProblem] = []

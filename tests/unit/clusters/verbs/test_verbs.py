@@ -228,7 +228,7 @@ def test_dictionaries_keep_their_order(tmp_path: Path) -> None:
         ]
 
     assert read(service, claim) == ["Pod", "ConfigMap"]
-    (tmp_path / "n.yaml").write_text("{apiVersion: v1, kind: Namespace, metadata: {name: n}}")
+    (tmp_path / "n.yaml").write_text("{apiVersion: v1, kind: Namespace, metadata: {name: shop}}")
     assert read(service, claim, "n.yaml") == ["Namespace", "ConfigMap", "Pod"]
 
 

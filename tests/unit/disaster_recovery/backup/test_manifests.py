@@ -276,10 +276,10 @@ def test_what_is_no_object_of_the_api_is_reported_with_its_file(
 def test_keys_are_texts(tmp_path: Path) -> None:
     """As in JSON, which the API takes: what came back under ``8080`` is what was saved under 8080."""
     (tmp_path / "a.yaml").write_text(
-        "{apiVersion: v1, kind: ConfigMap, metadata: {name: a}, data: {8080: x, b: y}}"
+        "{apiVersion: v1, kind: ConfigMap, metadata: {name: a}, data: {8080: x, b: z}}"
     )
     ((held,),) = [backup.read(tmp_path).objects.values()]
-    assert held["data"] == {"8080": "x", "b": "y"}
+    assert held["data"] == {"8080": "x", "b": "z"}
 
 
 def test_a_backup_without_an_object_is_refused(tmp_path: Path) -> None:
