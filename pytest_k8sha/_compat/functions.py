@@ -82,3 +82,12 @@ def image_tag(image: str) -> str:
 def minor(version: str) -> int:
     """Returns 36 for ``v1.36.3``, and 0 for an invalid version."""
     return minor_of(version) or 0
+
+
+def requested(spec: Any, resource: str) -> Any:
+    """Returns a pod's effective request for one resource."""
+    from fractions import Fraction
+
+    from pytest_k8sha.core.kubernetes import pod_resources
+
+    return pod_resources.requests(spec).get(resource, Fraction(0))

@@ -1072,7 +1072,10 @@ NAMES = {
         "spell": "format_namespaces",
     },
     "rules.tenancy.template": {"COUNTED": "QUOTA_STATUS_TIMEOUT", "taken": "already_exists"},
-    "rules.tenancy.resource_usage.usage": {"is_strange": "counts_unknown_kind"},
+    "rules.tenancy.resource_usage.usage": {
+        "requested": "_compat.functions:requested",
+        "is_strange": "counts_unknown_kind",
+    },
     "whatif.change.effects": {
         name: f"_compat.results:{name}" for name in ("Effect", "skipped", "unknown")
     },

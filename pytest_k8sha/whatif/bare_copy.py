@@ -25,6 +25,7 @@ from pytest_k8sha.clusters.providers.twin.policies import BINDINGS, POLICIES
 from pytest_k8sha.clusters.providers.twin.provider import TwinProvider
 from pytest_k8sha.clusters.providers.twin.resources import DEFINITIONS
 from pytest_k8sha.clusters.providers.twin.store import Store
+from pytest_k8sha.core.kubernetes.disruption_budgets import needs_scale
 from pytest_k8sha.core.kubernetes.objects import group_of, name_of
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
@@ -180,11 +181,10 @@ def await_watch_caches(client: Client, resources: set[str]) -> None:
 def _finished_pods(source: Source) -> Iterator[Object]:
     """Yields the terminated pods that matter to a budget. The scheduler ignores them.
 
-    A budget without an integer ``minAvailable`` needs the scale of the owners of all its pods.
+    A budget with ``maxUnavailable`` or a percentage needs the scale of the owners of all its pods.
     """
     for number, pod in enumerate(filter(is_terminated, source.snapshot["pods"])):
-        minimums = [b["spec"].get("minAvailable") for b in source.inventory.budgets_of_pod(pod)]
-        if not all(isinstance(minimum, int) for minimum in minimums):
+        if any(map(needs_scale, source.inventory.budgets_of_pod(pod))):
             stripped = stripped_objects.pod(pod, f"k8sha-finished-{number}")
             yield stripped | {"status": {"phase": pod["status"]["phase"]}}
 

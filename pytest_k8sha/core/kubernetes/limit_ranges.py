@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from pytest_k8sha.core.kubernetes.pod_resources import written_quantities
+
 
 def container_defaults(limit_ranges: Iterable[Mapping[str, Any]]) -> dict[str, dict[str, str]]:
     """Returns the defaults of a container, as ``{"requests": {...}, "limits": {...}}``.
@@ -28,3 +30,19 @@ def container_defaults(limit_ranges: Iterable[Mapping[str, Any]]) -> dict[str, d
                     "limits": limits | defaults["limits"],
                 }
     return defaults
+
+
+def with_defaults(
+    container: Mapping[str, Any], defaults: Mapping[str, Mapping[str, str]]
+) -> dict[str, Any]:
+    """Returns a container as the API server admits it, given the `container_defaults` of its namespace.
+
+    A missing request defaults to the container's own limit before the LimitRanges are applied.
+    """
+    resources = dict(container.get("resources") or {})
+    for field in ("limits", "requests"):
+        values = {**defaults[field], **written_quantities(container, field)}
+        resources.pop(field, None)
+        if values:
+            resources[field] = values
+    return {**container, "resources": resources}

@@ -11,7 +11,9 @@ from typing import Any, NamedTuple
 
 from pytest_k8sha.core.kubernetes import pod_resources
 from pytest_k8sha.core.kubernetes.containers import all_containers
+from pytest_k8sha.core.kubernetes.pod_resources import written_quantities
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
+from pytest_k8sha.core.kubernetes.quota_scopes import counts_pod
 
 _COMPUTE = ("cpu", "memory")
 
@@ -44,13 +46,13 @@ def find_rejection(
     ``removed`` and ``added`` are the pods of the namespace that were deleted and created since the status of the
     quotas was computed. The defaults of LimitRanges must already be applied to ``pod``.
     """
-    matching = [quota for quota in quotas if _in_scope(quota, pod["spec"])]
+    matching = [quota for quota in quotas if counts_pod(quota, pod["spec"])]
     if not matching:
         return None
 
-    needed = _usage({"spec": pod["spec"]})
+    needed = usage_of({"spec": pod["spec"]})
     changes = [
-        (sign, other["spec"], _usage(other))
+        (sign, other["spec"], usage_of(other))
         for sign, pods in ((-1, removed), (1, added))
         for other in pods
     ]
@@ -59,11 +61,11 @@ def find_rejection(
         status = quota.get("status") or {}
         hard = pod_resources.amounts(status.get("hard"))
         used = pod_resources.amounts(status.get("used"))
-        missing = _undeclared(hard, pod["spec"])
+        missing = missing_resource(hard, pod["spec"])
         if missing:
             return Rejection(f"ResourceQuota {name} requires {missing}", is_exceeded=False)
 
-        counted = [(sign, usage) for sign, spec, usage in changes if _in_scope(quota, spec)]
+        counted = [(sign, usage) for sign, spec, usage in changes if counts_pod(quota, spec)]
         for resource in sorted(hard.keys() & needed.keys()):
             change = sum(sign * usage.get(resource, 0) for sign, usage in counted)
             in_use = max(used.get(resource, Fraction()) + change, Fraction())
@@ -78,8 +80,8 @@ def find_rejection(
     return None
 
 
-def _usage(pod: Mapping[str, Any]) -> pod_resources.Amounts:
-    """Returns what a pod counts against a quota, by the resource names of ``spec.hard``."""
+def usage_of(pod: Mapping[str, Any]) -> pod_resources.Amounts:
+    """Returns what a pod counts against a quota, by the resource names of ``spec.hard`` (``PodUsageFunc``)."""
     usage = {"count/pods": Fraction(1)}
     if is_terminated(pod):
         return usage
@@ -99,81 +101,20 @@ def _usage(pod: Mapping[str, Any]) -> pod_resources.Amounts:
     }
 
 
-def _undeclared(hard: Iterable[str], spec: Mapping[str, Any]) -> str:
+def missing_resource(hard: Iterable[str], spec: Mapping[str, Any]) -> str:
     """Describes a request or limit that the quota requires and a container lacks; empty if there is
     none.
 
     A quota on CPU or memory requires the value in each container, unless the pod has pod-level
     resources.
     """
-    if pod_resources.declared(spec, "requests"):
+    if written_quantities(spec, "requests"):
         return ""
 
     for resource in sorted(hard):
         field, _, name = resource.rpartition(".")
         if name in _COMPUTE and field in {"", "requests", "limits"}:
             for container in all_containers(spec):
-                if name not in pod_resources.declared(container, field or "requests"):
+                if name not in written_quantities(container, field or "requests"):
                     return f"{field or 'requests'}.{name}, which container {container.get('name')} does not set"
     return ""
-
-
-def _in_scope(quota: Mapping[str, Any], spec: Mapping[str, Any]) -> bool:
-    settings = quota.get("spec") or {}
-    scopes = [{"scopeName": name, "operator": "Exists"} for name in settings.get("scopes") or ()]
-    scopes += (settings.get("scopeSelector") or {}).get("matchExpressions") or ()
-    return all(_matches(scope, spec) for scope in scopes)
-
-
-def _matches(scope: Mapping[str, Any], spec: Mapping[str, Any]) -> bool:
-    """Whether a pod spec meets one requirement of a quota's scope. Other scopes do not select pods."""
-    match scope["scopeName"]:
-        case "Terminating":
-            return spec.get("activeDeadlineSeconds") is not None
-        case "NotTerminating":
-            return spec.get("activeDeadlineSeconds") is None
-        case "BestEffort":
-            return _is_best_effort(spec)
-        case "NotBestEffort":
-            return not _is_best_effort(spec)
-        case "PriorityClass":
-            return _matches_priority_class(scope, spec.get("priorityClassName"))
-        case "CrossNamespacePodAffinity":
-            return _has_cross_namespace_affinity(spec)
-    return False
-
-
-def _is_best_effort(spec: Mapping[str, Any]) -> bool:
-    """Whether neither the pod nor a container has a request or a limit for CPU or memory."""
-    for part in (spec, *all_containers(spec)):
-        for field in ("requests", "limits"):
-            amounts = pod_resources.declared(part, field)
-            if any(amounts.get(resource) for resource in _COMPUTE):
-                return False
-    return True
-
-
-def _matches_priority_class(scope: Mapping[str, Any], name: str | None) -> bool:
-    values = scope.get("values") or ()
-    match scope["operator"]:
-        case "In":
-            return name in values
-        case "NotIn":
-            return name not in values
-        case "Exists":
-            return bool(name)
-    return not name  # DoesNotExist
-
-
-def _has_cross_namespace_affinity(spec: Mapping[str, Any]) -> bool:
-    affinity = spec.get("affinity") or {}
-    entries: list[Mapping[str, Any]] = []
-    for kind in ("podAffinity", "podAntiAffinity"):
-        for required_or_preferred in (affinity.get(kind) or {}).values():
-            entries.extend(required_or_preferred or ())
-
-    for entry in entries:
-        term = entry.get("podAffinityTerm", entry)  # a preferred term is wrapped, with its weight
-        if term.get("namespaces") or term.get("namespaceSelector") is not None:
-            return True
-    return False

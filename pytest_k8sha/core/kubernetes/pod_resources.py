@@ -11,7 +11,7 @@ from functools import lru_cache
 from typing import Any
 
 from pytest_k8sha.core.kubernetes import quantity
-from pytest_k8sha.core.kubernetes.containers import is_native_sidecar
+from pytest_k8sha.core.kubernetes.containers import all_containers, is_native_sidecar
 from pytest_k8sha.core.kubernetes.pod_status import long_running_statuses
 
 Amounts = dict[str, Fraction]
@@ -31,10 +31,23 @@ def add(total: Amounts, extra: Mapping[str, Fraction]) -> Amounts:
     return total
 
 
-def declared(container: Mapping[str, Any], field: str) -> Amounts:
-    """The ``requests`` or ``limits`` of a container. A missing request defaults to the limit."""
+def written_quantities(container: Mapping[str, Any], field: str) -> dict[str, Any]:
+    """The ``requests`` or ``limits`` of a container, as written. A missing request defaults to the limit.
+
+    The values are not parsed, so they may be invalid. Empty values are left out.
+    """
     resources = container.get("resources") or {}
-    return amounts({**(resources.get("limits") or {}), **(resources.get(field) or {})})
+    written = {}
+    for part in ("limits", field):
+        for name, value in (resources.get(part) or {}).items():
+            if value is not None and value != "":
+                written[name] = value
+    return written
+
+
+def declared(container: Mapping[str, Any], field: str) -> Amounts:
+    """The `written_quantities` of a container as numbers."""
+    return amounts(written_quantities(container, field))
 
 
 def requests(pod_spec: Mapping[str, Any]) -> Amounts:
@@ -62,6 +75,25 @@ def limits(pod_spec: Mapping[str, Any]) -> Amounts:
     )
 
 
+def is_best_effort(pod_spec: Mapping[str, Any]) -> bool:
+    """Whether a pod has the QoS class BestEffort: no request or limit for CPU or memory is above 0.
+
+    As ``ComputePodQOS`` in kubernetes/kubernetes.
+    """
+    for part in (pod_spec, *all_containers(pod_spec)):
+        for field in ("requests", "limits"):
+            values = declared(part, field)
+            if values.get("cpu") or values.get("memory"):
+                return False
+    return True
+
+
+def container_limit(pod_spec: Mapping[str, Any], container: Mapping[str, Any], name: str) -> Any:
+    """The container's own limit, or else the pod-level limit, as written; None if neither is set."""
+    own = written_quantities(container, "limits").get(name)
+    return own or written_quantities(pod_spec, "limits").get(name)
+
+
 def limit_in_force(pod: Mapping[str, Any], container: Mapping[str, Any], name: str) -> Fraction:
     """The limit of a running container; 0 if it has none. While a resize is pending, only its status has it."""
     for status in long_running_statuses(pod):
@@ -79,8 +111,7 @@ def shared_limit(pod: Mapping[str, Any], name: str) -> Fraction:
 
 
 def _limit(parent: Mapping[str, Any], name: str) -> Fraction:
-    quantities = (parent.get("resources") or {}).get("limits") or {}
-    return _parse(quantities.get(name, "0"))
+    return _parse(written_quantities(parent, "limits").get(name, "0"))
 
 
 def show(resource: str, value: Fraction) -> str:

@@ -11,6 +11,8 @@ from dataclasses import dataclass
 from itertools import chain, product
 from typing import Any
 
+from pytest_k8sha.core.kubernetes.pod_resources import is_best_effort
+
 
 @dataclass(frozen=True)
 class PodTraits:
@@ -63,7 +65,7 @@ class Scope:
                     "NotIn": not listed,
                     "Exists": exists,
                     "DoesNotExist": not exists,
-                }[self.operator]
+                }.get(self.operator, False)
         return False
 
 
@@ -73,8 +75,25 @@ def scopes_of(spec: Mapping[str, Any]) -> tuple[Scope, ...]:
     selector = spec.get("scopeSelector") or {}
     for expression in selector.get("matchExpressions") or []:
         values = frozenset(expression.get("values") or ())
-        scopes.append(Scope(expression["scopeName"], expression["operator"], values))
+        operator = expression.get("operator", "")
+        scopes.append(Scope(expression["scopeName"], operator, values))
     return tuple(scopes)
+
+
+def traits_of(pod_spec: Mapping[str, Any]) -> PodTraits:
+    """Returns the traits of a pod to which the defaults of LimitRanges have been applied."""
+    return PodTraits(
+        terminating=pod_spec.get("activeDeadlineSeconds") is not None,
+        best_effort=is_best_effort(pod_spec),
+        priority_class=pod_spec.get("priorityClassName") or "",
+        cross_namespace_affinity=_has_cross_namespace_affinity(pod_spec),
+    )
+
+
+def counts_pod(quota: Mapping[str, Any], pod_spec: Mapping[str, Any]) -> bool:
+    """Whether a ResourceQuota counts a pod of its namespace."""
+    scopes = scopes_of(quota.get("spec") or {})
+    return not scopes or _counts(scopes, traits_of(pod_spec))
 
 
 def uncounted(quotas: Iterable[Sequence[Scope]], *, best_effort: bool = True) -> list[PodTraits]:
@@ -99,3 +118,17 @@ def uncounted(quotas: Iterable[Sequence[Scope]], *, best_effort: bool = True) ->
 
 def _counts(scopes: Sequence[Scope], pod: PodTraits) -> bool:
     return all(scope.matches(pod) for scope in scopes)
+
+
+def _has_cross_namespace_affinity(spec: Mapping[str, Any]) -> bool:
+    affinity = spec.get("affinity") or {}
+    entries: list[Mapping[str, Any]] = []
+    for kind in ("podAffinity", "podAntiAffinity"):
+        for required_or_preferred in (affinity.get(kind) or {}).values():
+            entries.extend(required_or_preferred or ())
+
+    for entry in entries:
+        term = entry.get("podAffinityTerm", entry)  # a preferred term is wrapped, with its weight
+        if term.get("namespaces") or term.get("namespaceSelector") is not None:
+            return True
+    return False

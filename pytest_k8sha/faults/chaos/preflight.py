@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.disruption_budgets import desired_healthy
 from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, labels_of, value_at
 from pytest_k8sha.core.kubernetes.owners import controller, without_template_hash
 from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
@@ -27,7 +28,7 @@ from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.faults.chaos.engine import Candidates, Plan, Target
 from pytest_k8sha.faults.chaos.spec import RULES, Choice, ExperimentSpec, Pods
 from pytest_k8sha.rules.workloads.cluster_nodes import node_roles
-from pytest_k8sha.rules.workloads.disruptions.budgets import bound, desired_healthy
+from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import bound
 from pytest_k8sha.rules.workloads.namespaces import is_system
 
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import units
-from pytest_k8sha.core.kubernetes import quantity
+from pytest_k8sha.core.kubernetes import pod_resources
 from pytest_k8sha.extension import Inconclusive, is_ready, labels_of, selects
 from pytest_k8sha.faults.chaos.effects import connectivity
 from pytest_k8sha.faults.chaos.effects.before_after import Command, Commands, Proxied, port_of
@@ -212,9 +212,8 @@ def _size(text: str, containers: list[Object]) -> float:
 
     sizes = []
     for container in containers:
-        limits = (container.get("resources") or {}).get("limits") or {}
-        limit = limits.get("memory")
-        sizes.append(float(quantity.parse(limit)) * share / 100 if limit else 0.0)
+        limit = pod_resources.declared(container, "limits").get("memory", 0)
+        sizes.append(float(limit) * share / 100)
     return min(sizes, default=0.0)
 
 

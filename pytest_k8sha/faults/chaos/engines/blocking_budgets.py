@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
+from pytest_k8sha.core.kubernetes.disruption_budgets import desired_healthy
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.pod_status import (
@@ -20,7 +21,7 @@ from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.faults.chaos import preflight
 from pytest_k8sha.faults.chaos.effects.meters import name_of
 from pytest_k8sha.rules.workloads import operators
-from pytest_k8sha.rules.workloads.disruptions.budgets import bound, desired_healthy
+from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import bound
 from pytest_k8sha.rules.workloads.model import age, budget_selects
 
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.kubernetes import limit_ranges, quantity
 from pytest_k8sha.core.kubernetes.image_names import program_of
-from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.pod_resources import container_limit, written_quantities
 from pytest_k8sha.rules.lint.containers.settings import setting
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
@@ -72,14 +72,14 @@ def size_of(text: str, unit: int = 1, short_base: int = 1024) -> float:
 
 
 def limit_of(container: Container) -> float:
-    """Returns the memory limit of a container, its pod or its LimitRange in bytes; 0 if there is none."""
+    """Returns the memory limit of a container, its LimitRange or its pod in bytes; 0 if there is none."""
     pod = container.pod
-    limit = value_at(container.spec, "resources.limits.memory")
-    limit = limit or value_at(pod.spec, "resources.limits.memory")
-    if not limit:
+    spec = container.spec
+    if "memory" not in written_quantities(spec, "limits"):
         ranges = pod.scope.by_name("", "LimitRange", pod.namespace)
-        limit = limit_ranges.container_defaults(list(ranges.values()))["limits"].get("memory")
+        spec = limit_ranges.with_defaults(spec, limit_ranges.container_defaults(ranges.values()))
 
+    limit = container_limit(pod.spec, spec, "memory")
     if not limit or not quantity.is_quantity(limit):
         return 0
     return float(quantity.parse(limit))

@@ -118,8 +118,9 @@ def amounts(cluster: Cluster, tenant: Tenant) -> dict[str, Fraction]:
         for pod in cluster.snapshot.current("v1", "Pod", namespace):
             if is_terminated(pod):
                 continue
+            requests = pod_resources.requests(pod["spec"])
             for resource in ("cpu", "memory"):
-                totals[resource] += requested(pod["spec"], resource)
+                totals[resource] += requests.get(resource, 0)
 
         for claim in cluster.snapshot.current("v1", "PersistentVolumeClaim", namespace):
             totals["storage"] += _amount(
@@ -131,11 +132,6 @@ def amounts(cluster: Cluster, tenant: Tenant) -> dict[str, Fraction]:
             service["spec"].get("type") == "LoadBalancer" for service in services
         )
     return totals
-
-
-def requested(spec: Mapping[str, Any], resource: str) -> Fraction:
-    """Returns a pod's effective request for one resource."""
-    return pod_resources.requests(spec).get(resource, Fraction(0))
 
 
 def _amount(quantities: Mapping[str, Any] | None, resource: str) -> Fraction:

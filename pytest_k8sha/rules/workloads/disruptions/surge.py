@@ -6,8 +6,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes import pod_resources, quantity
-from pytest_k8sha.core.kubernetes.objects import Object, value_at
+from pytest_k8sha.core.kubernetes import quantity
+from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.pod_quotas import usage_of
+from pytest_k8sha.core.kubernetes.quota_scopes import counts_pod
 from pytest_k8sha.rules.workloads.model import HOST, Inventory, Workload
 from pytest_k8sha.rules.workloads.scheduler import volumes
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import (
@@ -17,8 +19,6 @@ from pytest_k8sha.rules.workloads.scheduler.spread_terms import (
 from pytest_k8sha.rules.workloads.scheduler.topology import PLACES
 
 if TYPE_CHECKING:
-    from fractions import Fraction
-
     from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import NodeAutoscalers
 
 
@@ -128,19 +128,21 @@ def can_list_quotas(inventory: Inventory) -> bool:
 
 
 def quotas(inventory: Inventory, workload: Workload, added: int) -> Iterator[Obstacle]:
-    """Yields the quotas without scopes that have no room for a surge pod and ``added`` more replicas."""
+    """Yields the quotas that count the pods, and have no room for a surge pod and ``added`` more replicas."""
     if len(inventory.pods_of(workload)) != workload.replicas:
         return  # an update may be in progress, and the usage may already include its surge pod
 
     spec = inventory.running_spec(workload)
     by_name = inventory.indexes.objects_by_name("", "ResourceQuota", workload.namespace) or {}
     for name, quota in by_name.items():
-        if value_at(quota, "spec.scopes") or value_at(quota, "spec.scopeSelector"):
+        limits = value_at(quota, "status.hard")
+        if not limits or not counts_pod(quota, spec):
             continue
 
+        needed = usage_of({"spec": spec})
         used = value_at(quota, "status.used") or {}
-        for resource, hard in (value_at(quota, "status.hard") or {}).items():
-            per_pod = _quota_usage(spec, resource)
+        for resource, hard in limits.items():
+            per_pod = needed.get(resource)
             if not per_pod:
                 continue
 
@@ -149,13 +151,3 @@ def quotas(inventory: Inventory, workload: Workload, added: int) -> Iterator[Obs
                 limit = f"{resource}: {hard}"
                 reason = f"ResourceQuota {name} has no room for an additional pod ({limit})"
                 yield Obstacle("quota", reason, f"raise {resource} in ResourceQuota {name}")
-
-
-def _quota_usage(spec: Object, resource: str) -> Fraction | int:
-    """Returns how much of a quota's resource, such as ``limits.cpu``, one pod uses."""
-    if resource in {"pods", "count/pods"}:
-        return 1
-
-    if resource.startswith("limits."):
-        return pod_resources.limits(spec).get(resource.removeprefix("limits."), 0)
-    return pod_resources.requests(spec).get(resource.removeprefix("requests."), 0)

@@ -9,7 +9,9 @@ from pytest_k8sha.core.fix import Change, Fix
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.containers import all_containers, long_running
 from pytest_k8sha.core.kubernetes.image_names import image_of
+from pytest_k8sha.core.kubernetes.limit_ranges import with_defaults
 from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.pod_quotas import missing_resource
 from pytest_k8sha.core.kubernetes.quantity import scaled
 from pytest_k8sha.core.kubernetes.rollouts import (
     is_manual,
@@ -30,15 +32,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.workloads.model import Inventory, Workload
-
-_COMPUTE_QUOTAS = {
-    "cpu",
-    "memory",
-    "requests.cpu",
-    "requests.memory",
-    "limits.cpu",
-    "limits.memory",
-}
 
 
 def holds_data(workload: Workload) -> bool:
@@ -62,7 +55,10 @@ def holds_data(workload: Workload) -> bool:
 
 
 def has_room(planner: Planner, workload: Workload, added: int = 0) -> bool:
-    """Whether a surge pod can start next to the replicas and ``added`` more. Quotas with scopes are not evaluated."""
+    """Whether a surge pod can start next to the replicas and ``added`` more.
+
+    False under a quota with scopes, because a patch can move the pods into its scope.
+    """
     quotas = planner.quotas(workload.namespace)
     if quotas is None or any(
         {"scopes", "scopeSelector"} & {*(quota.get("spec") or {})} for quota in quotas
@@ -113,17 +109,10 @@ def _declares_quota_resources(planner: Planner, workload: Workload) -> bool:
     for quota in quotas:
         limited.update(value_at(quota, "spec.hard") or {})
 
-    for name in limited & _COMPUTE_QUOTAS:
-        part, _, resource = name.rpartition(".")
-        parts = {part or "requests", "limits"}  # a missing request defaults to the limit
-        defaults = planner.inventory.defaults(workload.namespace)
-        if any(resource in defaults[key] for key in parts):
-            continue
-
-        for container in all_containers(workload.pod):
-            if not any(value_at(container, f"resources.{key}.{resource}") for key in parts):
-                return False
-    return True
+    defaults = planner.inventory.defaults(workload.namespace)
+    admitted = [with_defaults(container, defaults) for container in all_containers(workload.pod)]
+    spec = {"resources": workload.pod.get("resources"), "containers": admitted}
+    return not missing_resource(limited, spec)
 
 
 @per_workload

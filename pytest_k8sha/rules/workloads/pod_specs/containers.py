@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes import quantity
 from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.image_names import split_image
+from pytest_k8sha.core.kubernetes.limit_ranges import with_defaults
+from pytest_k8sha.core.kubernetes.pod_resources import written_quantities
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import remedies, unmanaged_pods
 from pytest_k8sha.rules.workloads.controls import CAPACITY, REDUNDANCY
@@ -68,14 +70,11 @@ def _missing_resources(
     container: Object, defaults: Mapping[str, Mapping[str, str]], elsewhere: list[Object]
 ) -> list[str]:
     """Returns fields such as ``requests.cpu`` that are unset or 0, both in the container and ``elsewhere``."""
+    specs = [with_defaults(container, defaults), *elsewhere]
     missing = []
     for part, name in (("requests", "cpu"), ("requests", "memory"), ("limits", "memory")):
-        own = _amount(container.get("resources") or {}, part, name) or defaults[part].get(name, 0)
-        if quantity.parse(own):
-            continue
-
-        others = [_amount(spec.get("resources") or {}, part, name) or 0 for spec in elsewhere]
-        if not any(map(quantity.parse, others)):
+        values = [written_quantities(spec, part).get(name) or 0 for spec in specs]
+        if not any(map(quantity.parse, values)):
             missing.append(f"{part}.{name}")
     return missing
 
@@ -131,14 +130,6 @@ def check_resources(inventory: Inventory, judge: Judge) -> None:
     in the running pods.
     """
     judge.add(resources(inventory))
-
-
-def _amount(resources: Mapping[str, Any], part: str, name: str) -> Any:
-    # The API server defaults a missing request to the limit.
-    amount = (resources.get(part) or {}).get(name)
-    if amount or part != "requests":
-        return amount or None
-    return (resources.get("limits") or {}).get(name)
 
 
 @remedies.for_any_kind

@@ -66,9 +66,8 @@ class NextPod:
         stale = {(container, f"{field}s"): names.split(", ") for names, field, container in entries}
         defaults = limit_ranges.container_defaults(self.limit_ranges)
         for key in spec.keys() & {"containers", "initContainers"}:
-            spec[key] = [
-                _with_defaults(container, stale, defaults) for container in spec[key] or ()
-            ]
+            own = [_without_defaults(container, stale) for container in spec[key] or ()]
+            spec[key] = [limit_ranges.with_defaults(container, defaults) for container in own]
         return spec
 
     @cached_property
@@ -243,25 +242,13 @@ def _is_current(
     )
 
 
-def _with_defaults(
-    container: Object,
-    stale: Mapping[tuple[str, str], list[str]],
-    defaults: Mapping[str, dict[str, str]],
-) -> Object:
-    """Returns a container with the ``defaults`` of LimitRanges. ``stale`` lists the resources that earlier defaults
-    had set, by container name and ``requests`` or ``limits``."""
+def _without_defaults(container: Object, stale: Mapping[tuple[str, str], list[str]]) -> Object:
+    """Returns a container without the resources that LimitRanges have set. ``stale`` lists them by container name and
+    ``requests`` or ``limits``."""
     resources = dict(container.get("resources") or {})
-    explicit: Object = {}
-    # In this order, because a missing request defaults to the explicit limit.
     for field in ("limits", "requests"):
         dropped = stale.get((container["name"], field), [])
-        explicit |= {
-            name: value
-            for name, value in (resources.pop(field, None) or {}).items()
-            if name not in dropped
-        }
-        values = defaults[field] | explicit
-        if values:
-            resources[field] = values
+        values = resources.get(field) or {}
+        resources[field] = {name: value for name, value in values.items() if name not in dropped}
 
     return {**container, "resources": resources}

@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 from pytest_k8sha.cli import schema
 from pytest_k8sha.cli.production.tenants import written
 from pytest_k8sha.core.errors import FileProblems
+from pytest_k8sha.core.kubernetes import pod_resources
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.reports import load, make
 from pytest_k8sha.reports.sections import usage as drawn
@@ -78,7 +79,7 @@ def test_every_mistake_of_a_price_file_is_reported(tmp_path: Path) -> None:
 )  # fmt: skip
 def test_what_a_pod_requests(spec: dict[str, Any], cpu: str) -> None:
     """Init containers, sidecars and overhead count as the scheduler counts them."""
-    assert usage.requested(spec, "cpu") == usage.parse(cpu)
+    assert pod_resources.requests(spec).get("cpu", 0) == usage.parse(cpu)
 
 
 def test_a_bill_adds_up() -> None:

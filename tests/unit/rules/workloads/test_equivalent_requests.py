@@ -1,5 +1,7 @@
 """Each way to request two CPUs counts as two CPUs."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from pytest_k8sha.disaster_recovery.multicluster.cluster_status import look
@@ -25,7 +27,13 @@ pytestmark = pytest.mark.parametrize("spec", SPECS.values(), ids=SPECS)
 
 
 def test_in_the_cost_of_a_tenant(spec):
-    assert usage.requested(spec, "cpu") == 2
+    def current(_version, kind, _namespace):
+        return [{"spec": spec}] if kind == "Pod" else []
+
+    cluster = SimpleNamespace(snapshot=SimpleNamespace(current=current))
+    tenant = SimpleNamespace(namespaces=["shop"])
+
+    assert usage.amounts(cluster, tenant)["cpu"] == 2
 
 
 @pytest.mark.parametrize(("limit", "is_full"), [("1", True), ("2", False)])

@@ -12,6 +12,7 @@ from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.conditions import is_observed
 from pytest_k8sha.core.kubernetes.objects import annotations_of, is_being_deleted, name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.pod_resources import container_limit, written_quantities
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.safety.secret_masks import Masks
 from pytest_k8sha.core.text import one_line
@@ -282,7 +283,7 @@ def _may_recover(key: Key, pods: list[Object], neighbours: list[Object]) -> bool
 
 
 def _out_of_memory(container: Container) -> PodFailure:
-    limit = value_at(container.spec, "resources.limits.memory")
+    limit = container_limit(container.pod["spec"], container.spec, "memory")
     if not limit:
         text = f"container {container.name} is killed, because its node is out of memory"
         failure = container.failure("memory-limit", text, "give the nodes more memory", NEVER)
@@ -294,7 +295,9 @@ def _out_of_memory(container: Container) -> PodFailure:
     is_certain = is_repeated and not container.is_running
 
     text = f"container {container.name} is killed at its memory limit of {limit}"
-    remedy = f"Raise resources.limits.memory of container {container.name}, or make the program use less."
+    has_own_limit = "memory" in written_quantities(container.spec, "limits")
+    limited = f"container {container.name}" if has_own_limit else "the pod"
+    remedy = f"Raise resources.limits.memory of {limited}, or make the program use less."
     return container.failure("memory-limit", text, remedy, 0 if is_certain else NEVER)
 
 
