@@ -137,6 +137,7 @@ MEMBERS = {
         "ClusterStatus.speaks": "served_minor",
         "ClusterStatus.misfits": "unsupported_kubelets",
     },
+    "faults.chaos.experiment": {"Experiment.over": "mark_undone"},
 }
 """By current module: each earlier member, and its current name or an adapter. That is ``:NAME`` in
 `pytest_k8sha._compat.calls`, or ``MODULE:NAME`` in another module of this package. If the member or function still

@@ -188,5 +188,9 @@ PARAMETERS = {
         "ClusterStatus(serves=certificate_expiry,ends=credentials_expiry,"
         "sort=credentials_type,addressless=pending_balancers)"
     ),
+    "faults.chaos.runner": "Trial(hand=manual_abort,tell=on_phase)",
+    "faults.chaos.experiment": "Experiment(order=spec,hand=manual_abort,tell=on_phase)",
+    "faults.chaos.engines.registry": "engine_for(order=experiment,more=extra_engines)",
+    "clusters.cleanup.undo": "begin(way=undo_spec,apart=outlives_cluster)",
 }
 """By current module: entries such as ``function,Class,Class.method(earlier=current)``, separated by spaces."""

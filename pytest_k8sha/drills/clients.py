@@ -214,7 +214,7 @@ def _store(options: spec.Ledger, environment: Environment, stack: ExitStack) -> 
     url = f"{service.rstrip('/')}/{nonce('drill')}"
     if environment.clusters and environment.drill.spec.failover != "example":
         cluster = next(iter(environment.clusters.values()))
-        undo.begin(cluster, "the writes of the drill's ledger", way={"of": BOOK, "url": url})
+        undo.begin(cluster, "the writes of the drill's ledger", undo_spec={"of": BOOK, "url": url})
 
     stack.callback(forget, url, 10.0)
     return Target(service).name, HttpStore(url, timeout=options.timeout)

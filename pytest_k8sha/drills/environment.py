@@ -161,7 +161,12 @@ class Environment:
         patch = failover.plan.mechanism.object
         handler = {"of": PATCH if patch else HOME, "plan": str(failover.path)}
         cluster = failover.clusters[patch.cluster if patch else failover.first]
-        undo.begin(cluster, f"the users of {failover.first}", way=handler, apart=patch is None)
+        undo.begin(
+            cluster,
+            f"the users of {failover.first}",
+            undo_spec=handler,
+            outlives_cluster=patch is None,
+        )
 
     @contextmanager
     def lock(self, cluster: Cluster) -> Iterator[ClusterLock]:

@@ -17,7 +17,7 @@ def scaled_to_zero(cluster: Cluster, namespace: str, name: str) -> Iterator[None
     memcacheds = cluster.resource(API_VERSION, "Memcached")
     replicas = memcacheds.get(name, namespace)["spec"]["replicas"]
     fault = {"of": SCALE_TO_ZERO, "namespace": namespace, "name": name, "replicas": replicas}
-    entry = begin_fault(cluster, f"Memcached {namespace}/{name}", way=fault)
+    entry = begin_fault(cluster, f"Memcached {namespace}/{name}", undo_spec=fault)
     try:
         memcacheds.patch(name, {"spec": {"replicas": 0}}, namespace)
         yield

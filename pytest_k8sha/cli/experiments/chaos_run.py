@@ -155,7 +155,7 @@ def _run(
     from pytest_k8sha.faults.chaos.runner import Trial
 
     with View(cluster.name, orders, probe, manual_abort) as view:
-        trial = Trial(cluster, orders, abort, hand=manual_abort.look, tell=view.tell)
+        trial = Trial(cluster, orders, abort, manual_abort=manual_abort.look, on_phase=view.tell)
         comparison = trial.judged(probe, judge, compare=control, say=view.say)
 
     return {"comparison": comparison} if comparison else {}

@@ -67,13 +67,13 @@ class OutOfClusterUndo:
 class UndoHandler:
     """Undoes one type of fault that API requests alone cannot undo::
 
-        def delete_marker(cluster, way):
-            Path(way["file"]).unlink(missing_ok=True)
+        def delete_marker(cluster, undo_spec):
+            Path(undo_spec["file"]).unlink(missing_ok=True)
 
         handler = UndoHandler("acme-marker", delete_marker)
 
-    ``name`` matches ``way["of"]`` in the call to `begin_fault`. Journals store it, so it must never change.
-    ``handler`` is called with the cluster and that ``way``, and must be idempotent.
+    ``name`` matches ``undo_spec["of"]`` in the call to `begin_fault`. Journals store it, so it must never change.
+    ``handler`` is called with the cluster and that ``undo_spec``, and must be idempotent.
     """
 
     name: str
@@ -88,21 +88,21 @@ def begin(
     on: str,
     undo: Iterable[Undo] = (),
     *,
-    way: Mapping[str, Any] | None = None,
-    apart: bool = False,
+    undo_spec: Mapping[str, Any] | None = None,
+    outlives_cluster: bool = False,
 ) -> int:
     """Journals a fault with its undo before it is injected, and returns its number for `end`.
 
-    ``way`` is for a fault that requests alone cannot undo: its ``of`` names the `UndoHandler`, and the other keys are
-    for that handler. On a cluster that is deleted after the run, nothing is journalled and the number is 0, unless the
-    fault is ``apart`` from the cluster and may outlive it (see `OutOfClusterUndo`).
+    ``undo_spec`` is for a fault that requests alone cannot undo: its ``of`` names the `UndoHandler`, and the other keys
+    are for that handler. On a cluster that is deleted after the run, nothing is journalled and the number is 0, unless
+    the fault is outside the cluster and has ``outlives_cluster`` set (see `OutOfClusterUndo`).
     """
-    journal = cluster.journal if apart else cluster.guard.journal
+    journal = cluster.journal if outlives_cluster else cluster.guard.journal
     if journal is None:
         return 0
 
     steps = [asdict(request) for request in undo]
-    details = {"way": dict(way)} if way is not None else {}
+    details = {"way": dict(undo_spec)} if undo_spec is not None else {}
     return journal.intent(
         "fault", cluster=cluster.name, uid=cluster.guard.uid, on=on, undo=steps, **details
     )

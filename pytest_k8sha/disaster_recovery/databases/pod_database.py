@@ -266,7 +266,9 @@ class PodDatabase:
     def _tables(self, names: Sequence[str]) -> Iterator[str]:
         """Creates the tables on the primary, and yields its name."""
         primary = primary_of(self)
-        entry = undo.begin(self.cluster, f"tables of {self}", way=self.drop_tables_undo(names))
+        entry = undo.begin(
+            self.cluster, f"tables of {self}", undo_spec=self.drop_tables_undo(names)
+        )
         try:
             with closing(self.session(primary)) as session:
                 for name in names:

@@ -114,7 +114,7 @@ def standby_store(name: str, database: Database, table: str) -> Iterator[Databas
     with _cleanup(table) as stack:
         if isinstance(database, PodDatabase):
             step = database.drop_tables_undo([table])
-            entry = undo.begin(database.cluster, f"tables of {database}", way=step)
+            entry = undo.begin(database.cluster, f"tables of {database}", undo_spec=step)
             stack.callback(_drop_if_promoted, database, table, entry)
         yield stack.enter_context(closing(DatabaseStore(name, database, table)))
 

@@ -192,8 +192,8 @@ def lose(
         cluster, Member(priority=1, workload=monitored.loss), part, folder
     )
     longest = objectives.fires + MARGIN + objectives.lasts  # the cluster's lock must last as long
-    spec = experiment.order.spec.model_copy(update={"hold": longest})
-    experiment.order = experiment.order.model_copy(update={"spec": spec})
+    spec = experiment.spec.spec.model_copy(update={"hold": longest})
+    experiment.spec = experiment.spec.model_copy(update={"spec": spec})
     with experiment.running() as live:
         record = LossRecord(monitored, before, experiment.fault)
         limit = record.lost.hi + objectives.fires + MARGIN

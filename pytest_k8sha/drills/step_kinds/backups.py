@@ -131,8 +131,8 @@ class Backups:
             outcome = _restore_manifests(cluster, backup.content, step.namespace, simulate=simulate)
         else:
             for experiment in context.experiments:
-                if experiment.cluster is cluster and experiment.order.spec.members:
-                    experiment.over()  # the restore replaces the lost members
+                if experiment.cluster is cluster and experiment.spec.spec.members:
+                    experiment.mark_undone()  # the restore replaces the lost members
             outcome = backup.datastore.restore(cluster, backup.content)
 
         if (

@@ -66,7 +66,7 @@ class ExperimentStep:
                 context.wait(lambda: False, hold.left)
                 self._await_recovery(hold.started)
             else:
-                self._experiment.over()
+                self._experiment.mark_undone()
 
         report = self._experiment.report
         return StepOutcome(report.effect, details=report.as_dict())
@@ -79,14 +79,19 @@ class ExperimentStep:
             loss: Experiment = self._context.environment.failover.experiment(
                 self._cluster.name, part
             )
-            order = loss.order
+            order = loss.spec
             engine = loss.engine
         else:
             order = self._context.drill.experiments[self._location]
             engine = engine_for(self._cluster, order)
 
         return Experiment(
-            self._cluster, order, engine, hand=self._check, tell=self._on_phase, within=lock
+            self._cluster,
+            order,
+            engine,
+            manual_abort=self._check,
+            on_phase=self._on_phase,
+            within=lock,
         )
 
     def _check(self) -> Observation:
@@ -123,7 +128,7 @@ class ExperimentStep:
         context = self._context
         experiment = self._experiment
         now = clock.now()
-        order = experiment.order
+        order = experiment.spec
         report = experiment.report
         identifier = step_id(self._location)
         plan = Plan(order, report.targets)

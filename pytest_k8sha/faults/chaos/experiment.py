@@ -158,8 +158,8 @@ class Experiment:
             cluster.resource("v1", "Namespace").list()  # the API still answers
 
     ``steady`` is checked in addition to the engine's steady state. ``abort`` must have data and be false before the
-    injection. After that, the fault is undone as soon as ``abort`` is true or has no data. ``hand`` is a manual abort,
-    which works at any time. ``tell`` is called when each phase begins and ends.
+    injection. After that, the fault is undone as soon as ``abort`` is true or has no data. ``manual_abort`` is a manual
+    abort, which works at any time. ``on_phase`` is called when each phase begins and ends.
 
     ``folder`` holds the lock files, and defaults to the user's state folder. ``within`` is a lock that is already held,
     or an enclosing experiment that holds it.
@@ -168,28 +168,28 @@ class Experiment:
     def __init__(
         self,
         cluster: Cluster,
-        order: ExperimentSpec,
+        spec: ExperimentSpec,
         engine: ChaosEngine,
         *,
         steady: Callable[[], Observation] | None = None,
         abort: Callable[[], Observation] | None = None,
-        hand: Callable[[], Observation | None] | None = None,
-        tell: Callable[[Phase], None] | None = None,
+        manual_abort: Callable[[], Observation | None] | None = None,
+        on_phase: Callable[[Phase], None] | None = None,
         folder: Path | None = None,
         within: Experiment | ClusterLock | None = None,
     ) -> None:
         self.cluster = cluster
-        self.order = order
+        self.spec = spec
         self.engine = engine
         self._steady = steady
         self._abort = abort
-        self._manual_abort = hand
-        self._on_phase = tell
+        self._manual_abort = manual_abort
+        self._on_phase = on_phase
         self._folder = folder
         self._within = within
         self._undone_early = False
         self._plan: Plan | None = None
-        self.report = Report(order.name, order.title)
+        self.report = Report(spec.name, spec.title)
 
     @property
     def lasts(self) -> bool:
@@ -203,14 +203,14 @@ class Experiment:
         is below *disrupt*.
         """
         require_ceiling(self.cluster)
-        spec = self.order.spec
-        candidates = self.engine.resolve(self.order)
+        spec = self.spec.spec
+        candidates = self.engine.resolve(self.spec)
         targets = preflight.choose(candidates.targets, spec.choice, spec.seed)
 
-        of_engine = self.engine.risks(self.order, targets)
+        of_engine = self.engine.risks(self.spec, targets)
         risks = {name: list(consequences) for name, consequences in of_engine.items()}
         risks["foreign"] = self._foreign_risks([*targets, *candidates.beside])
-        return preflight.plan(self.order, candidates, risks, targets)
+        return preflight.plan(self.spec, candidates, risks, targets)
 
     def _foreign_risks(self, modified: list[Target]) -> list[str]:
         """Reports the objects for which k8sha created neither the cluster nor the namespace."""
@@ -227,7 +227,7 @@ class Experiment:
     def run(self) -> Report:
         """Runs all phases, and holds the fault for the time that the spec gives."""
         with self.running() as experiment:
-            experiment.hold(self.order.spec.hold)
+            experiment.hold(self.spec.spec.hold)
         return self.report
 
     @contextmanager
@@ -238,7 +238,7 @@ class Experiment:
         was not steady, no effect was measured, or the effect did not last; `Blocked` if a drain cannot finish; and
         `NotRecovered` with all errors of the recovery.
         """
-        self.report = Report(self.order.name, self.order.title)
+        self.report = Report(self.spec.name, self.spec.title)
         self._undone_early = False
         require_ceiling(self.cluster)  # before the lock, because creating it changes the cluster
 
@@ -278,15 +278,13 @@ class Experiment:
     def _inject(self, plan: Plan) -> None:
         with self._phase("inject") as phase:
             self.engine.inject(plan)
-            phase.said = f"{self.order.title}: {plan.names}"
+            phase.said = f"{self.spec.title}: {plan.names}"
 
     def _prove(self, plan: Plan) -> None:
         """Waits until the effect is measured. Without that, a service would pass a fault that never happened."""
         with self._phase("prove") as phase:
             observe = partial(self._observe_effect, plan)
-            effect = self._wait_for(
-                observe, self.order.spec.prove_within, "the effect of the fault"
-            )
+            effect = self._wait_for(observe, self.spec.spec.prove_within, "the effect of the fault")
             if effect.blocked:
                 raise Blocked(effect.seen)
             phase.said = effect.seen
@@ -299,7 +297,7 @@ class Experiment:
             with self.running():
                 yield self
         except NotRecovered as error:
-            judge.inconclusive(ObjectRef.for_name(f"experiment {self.order.name}"), str(error))
+            judge.inconclusive(ObjectRef.for_name(f"experiment {self.spec.name}"), str(error))
 
     def hold(self, seconds: float) -> None:
         """Keeps the fault in place for ``seconds``. Raises `Aborted` if the abort condition is true or has no data."""
@@ -310,7 +308,7 @@ class Experiment:
                 return
             clock.pause(min(ABORT_POLL_INTERVAL, deadline.left))
 
-    def over(self) -> None:
+    def mark_undone(self) -> None:
         """Records that the block undid all or part of the fault, which skips the final check that it is still in
         effect."""
         self._undone_early = True
@@ -339,7 +337,7 @@ class Experiment:
         when = "before its injection"
         if any(phase.name == "inject" for phase in self.report.phases):
             when = f"{clock.now() - self.report.injected[0]:.1f} s after its injection began"
-        return Aborted(f"{self.order.name} was aborted {when}: {why}")
+        return Aborted(f"{self.spec.name} was aborted {when}: {why}")
 
     def _observe_effect(self, plan: Plan) -> Observation:
         self._check_abort()
@@ -349,17 +347,17 @@ class Experiment:
         if self._within is not None:
             return nullcontext()
 
-        spec = self.order.spec
+        spec = self.spec.spec
         duration = SETTLE + spec.prove_within + spec.hold + spec.recover_within + _LOCK_MARGIN
-        return ClusterLock(self.cluster, self.order.name, duration, folder=self._folder)
+        return ClusterLock(self.cluster, self.spec.name, duration, folder=self._folder)
 
     def _is_steady(self, since: float | None = None) -> Observation:
         """Observes the steady state of the engine, the caller and the spec. The queries of the spec accept only samples
         from after ``since``."""
-        observations = [self.engine.steady(self.order)]
+        observations = [self.engine.steady(self.spec)]
         if self._steady is not None:
             observations.append(self._steady())
-        for query in self.order.spec.steady_state:
+        for query in self.spec.spec.steady_state:
             observations.append(Observation(*query.observe(since)))
 
         if len(observations) == 1:
@@ -382,13 +380,13 @@ class Experiment:
     ) -> Observation:
         """Returns the first observation that holds or is blocked. Raises `Inconclusive` if there is none in time."""
         try:
-            goal = f"{condition} ({self.order.title})"
+            goal = f"{condition} ({self.spec.title})"
             return eventually(
                 check, what=goal, timeout=seconds, accept=_is_final, describe=lambda o: o.seen
             )
         except WaitTimeout as error:
             problem = f"{condition} was not measured within {seconds:g} s"
-            raise Inconclusive(f"{self.order.name}: {problem}: {error.last}") from error
+            raise Inconclusive(f"{self.spec.name}: {problem}: {error.last}") from error
 
     def _check_fault_lasted(self, plan: Plan) -> None:
         """Checks that the fault did not end early, which would invalidate the measurement. Also evaluates the abort
@@ -410,11 +408,11 @@ class Experiment:
             )
         except WaitTimeout as error:
             problem = "cannot confirm that the fault was still in effect"
-            raise Inconclusive(f"{self.order.name}: {problem}: {error.last}") from error
+            raise Inconclusive(f"{self.spec.name}: {problem}: {error.last}") from error
 
         if observation.holds is False:
             raise Inconclusive(
-                f"{self.order.name}: the fault ended before it was undone: {observation.seen}"
+                f"{self.spec.name}: the fault ended before it was undone: {observation.seen}"
             )
 
     def _undo(self, plan: Plan, first_error: BaseException | None) -> None:
@@ -434,7 +432,7 @@ class Experiment:
         if not failures:
             return
 
-        message = f"{self.order.name} was not recovered on cluster {self.cluster.name}: {'; '.join(failures)}"
+        message = f"{self.spec.name} was not recovered on cluster {self.cluster.name}: {'; '.join(failures)}"
         if first_error is not None:
             # The first error decides the verdict; the note keeps the second.
             first_error.add_note(message)
@@ -444,7 +442,7 @@ class Experiment:
 
     def _wait_until_steady(self) -> str:
         undone = clock.now()
-        timeout = self.order.spec.recover_within
+        timeout = self.spec.spec.recover_within
         return self._wait_for(
             lambda: self._is_steady(undone), timeout, "the steady state after the fault"
         ).seen

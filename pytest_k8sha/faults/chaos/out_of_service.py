@@ -25,7 +25,7 @@ TAINT = {"key": KEY, "value": "k8sha", "effect": "NoExecute"}
 def tainted(cluster: Cluster, node: str) -> Iterator[None]:
     """Taints the node during the block. The node must be off: otherwise two nodes may write to one volume."""
     details = {"of": OUT_OF_SERVICE, "node": node}
-    entry = undo.begin(cluster, f"taint {KEY} of node {node}", way=details)
+    entry = undo.begin(cluster, f"taint {KEY} of node {node}", undo_spec=details)
     try:
         _update(cluster, node, add=True)
         yield

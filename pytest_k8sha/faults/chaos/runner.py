@@ -36,16 +36,16 @@ MIN_CONTROL_SECONDS, MAX_CONTROL_SECONDS = 5.0, 120.0
 class Trial:
     """Runs experiments on one cluster, one after another.
 
-    ``abort`` is evaluated on the probe's samples. ``hand`` is a manual abort, which works at any time. ``tell`` is
-    called with each phase of each experiment. ``engines`` adds engines for more API groups (see
+    ``abort`` is evaluated on the probe's samples. ``manual_abort`` is a manual abort, which works at any time.
+    ``on_phase`` is called with each phase of each experiment. ``engines`` adds engines for more API groups (see
     `pytest_k8sha.faults.chaos.engines.registry.engine_for`).
     """
 
     cluster: Cluster
     orders: Sequence[ExperimentSpec]
     abort: Abort | None = None
-    hand: Callable[[], Observation] | None = None
-    tell: Callable[[ExperimentSpec, Phase], None] | None = None
+    manual_abort: Callable[[], Observation] | None = None
+    on_phase: Callable[[ExperimentSpec, Phase], None] | None = None
     folder: Path | None = None
     engines: Engines = field(default_factory=dict)
     reports: list[Report] = field(default_factory=list)
@@ -142,8 +142,8 @@ class Trial:
             order,
             engine_for(self.cluster, order, self.engines),
             abort=self.abort.of(probe) if self.abort is not None and probe is not None else None,
-            hand=self.hand,
-            tell=partial(self.tell, order) if self.tell else None,
+            manual_abort=self.manual_abort,
+            on_phase=partial(self.on_phase, order) if self.on_phase else None,
             folder=self.folder,
         )
         try:

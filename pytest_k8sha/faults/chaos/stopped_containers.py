@@ -50,7 +50,7 @@ def stopped(cluster: Cluster, pod: Object, container: str) -> Iterator[Fault]:
             status["name"] == container and "running" not in status["state"] for status in statuses
         )
 
-    entry = undo.begin(cluster, description, way={"of": STOPPED_CONTAINER, **details})
+    entry = undo.begin(cluster, description, undo_spec={"of": STOPPED_CONTAINER, **details})
     try:
         fault = Fault(f"{name} is stopped", clock.now())
         _set_suffix(cluster, pod, container, SUFFIX)

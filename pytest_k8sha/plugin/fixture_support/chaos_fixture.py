@@ -151,7 +151,7 @@ class Chaos:
         _item: Any = None,
     ) -> None:
         self.cluster = cluster
-        self.wanted = requested
+        self.requested = requested
         self._judge = judge
         self._compare = compare
         self._item = _item
@@ -161,7 +161,7 @@ class Chaos:
     @property
     def objective(self) -> str | None:
         """The objective of the marker. It applies to the test's traffic, and is the default of `availability`."""
-        return self.wanted.objective
+        return self.requested.objective
 
     @property
     def reports(self) -> list[Report]:
@@ -171,7 +171,7 @@ class Chaos:
     def run(
         self,
         probe: str | Path | ExperimentSpec | Probe | Users | None = None,
-        *orders: str | Path | ExperimentSpec,
+        *further: str | Path | ExperimentSpec,
         namespace: str = "",
         **variables: str | float,
     ) -> list[Report]:
@@ -182,7 +182,7 @@ class Chaos:
         Paths are relative to the test file, else to the rootdir. ``namespace`` replaces the test's namespace, and
         ``variables`` fill in ``${name}``. Raises `Inconclusive` if a fault had no effect or cannot be injected.
         """
-        own_probe, sources = _split_arguments(probe, orders)
+        own_probe, sources = _split_arguments(probe, further)
         self._validate_probe(own_probe or self._running_probe())
 
         with self._never_skipped():
@@ -325,18 +325,20 @@ class Chaos:
     def _validate_probe(self, probe: Probe | None) -> None:
         """Raises `UsageError` if the marker needs a probe and there is none, one without an objective, or one whose
         rate is too low."""
-        if probe is None and (self.wanted.abort is not None or self.wanted.objective is not None):
+        if probe is None and (
+            self.requested.abort is not None or self.requested.objective is not None
+        ):
             raise UsageError(
                 "no traffic measures the objective or the abort condition of the marker chaos",
                 remedy='run the experiment inside `with cluster.traffic("service/NAME"):`',
             )
 
-        if probe is not None and probe.objective is None and self.wanted.objective is not None:
+        if probe is not None and probe.objective is None and self.requested.objective is not None:
             problem = "the marker has an objective, and the probe has none"
             remedy = "create the probe with the fixture `availability`, which uses the objective of the marker"
-            raise UsageError(problem, value=self.wanted.objective, remedy=remedy)
-        if probe is not None and self.wanted.abort is not None:
-            self.wanted.abort.fit(probe.rate)
+            raise UsageError(problem, value=self.requested.objective, remedy=remedy)
+        if probe is not None and self.requested.abort is not None:
+            self.requested.abort.fit(probe.rate)
 
     def _experiments(
         self, sources: Sequence[Source], namespace: str, variables: Mapping[str, object]
@@ -344,7 +346,7 @@ class Chaos:
         """Returns the given experiments, or else those of the marker, in the namespaces in which they will run."""
         has_fixture = "chaos" in getattr(self._item, "fixturenames", ())
         may_stay = has_fixture and not sources and not namespace
-        sources = sources or self.wanted.paths or self.wanted.orders
+        sources = sources or self.requested.paths or self.requested.orders
         if not sources:
             raise UsageError("no experiment is given", remedy='chaos.run("pod-kill.yaml")')
 

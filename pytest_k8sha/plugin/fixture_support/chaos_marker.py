@@ -119,7 +119,7 @@ class ChaosMarker:
                     live = stack.enter_context(chaos.running())
 
             call.is_under_fault = live is not None
-            duration = clock.Deadline(live.order.spec.hold if live else 0)
+            duration = clock.Deadline(live.spec.spec.hold if live else 0)
             yield
             if live:
                 live.hold(duration.left)

@@ -317,7 +317,9 @@ class ChaosMesh:
 
         # The journal comes first, so that `k8sha recover` finds the object after a SIGKILL.
         entry = undo_entry(mesh, name, self._affected_pods())
-        self._entry = undo.begin(self._cluster, f"{mesh.sent} {mesh.namespace}/{name}", way=entry)
+        self._entry = undo.begin(
+            self._cluster, f"{mesh.sent} {mesh.namespace}/{name}", undo_spec=entry
+        )
 
         # The object may exist even if the response is lost.
         self._created = (mesh.sent, mesh.namespace, name, "")

@@ -125,7 +125,7 @@ def temporary_bucket(
     """Creates a bucket with a random name, and removes it after the block."""
     bucket = Bucket(minio, hosts, address, timeout)
     details = {"of": UNDO_NAME, "namespace": minio.namespace, "bucket": bucket.name}
-    entry = begin_fault(minio.cluster, f"bucket {bucket.name} of {minio}", way=details)
+    entry = begin_fault(minio.cluster, f"bucket {bucket.name} of {minio}", undo_spec=details)
     try:
         minio.client(hosts[0]).require("mb", bucket.path)
         yield bucket

@@ -105,7 +105,9 @@ class VeleroBackup(SavedNamespace):
             "name": backup.name,
             "repository": self.content.namespace if self.content.is_own else "",
         }
-        entry = undo.begin(backup.cluster, f"Backup {backup.namespace}/{backup.name}", way=way)
+        entry = undo.begin(
+            backup.cluster, f"Backup {backup.namespace}/{backup.name}", undo_spec=way
+        )
 
         def delete() -> None:
             operations.delete_backup(backup.cluster, way)

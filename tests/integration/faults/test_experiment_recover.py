@@ -53,7 +53,7 @@ wanted = order("killed", sys.argv[1], members=eval(sys.argv[2]), blastRadius="10
                hold="300s", **eval(sys.argv[3]))
 def tell(phase):
     print(phase.name, "began" if phase.ended is None else "ended", flush=True)
-Experiment(cluster, wanted, engine_for(cluster, wanted), tell=tell).run()
+Experiment(cluster, wanted, engine_for(cluster, wanted), on_phase=tell).run()
 """
 
 CASES = [
@@ -89,7 +89,7 @@ with StateRecorder(cluster) as film, RolloutManager(cluster, [web], seconds=300)
     updates.restart(film)
     with Experiment(cluster, drain, NodesEngine(cluster, partly=True), within=updates._lock).running():
         with node_loss._tainted_out_of_service(cluster, SimpleNamespace(node=node)):
-            undo.begin(cluster, "the data of web", way=mark)
+            undo.begin(cluster, "the data of web", undo_spec=mark)
             print("all made", flush=True)
             signal.pause()
 """

@@ -63,7 +63,7 @@ for manifest in json.loads(sys.argv[2]):
     def tell(phase):
         print(manifest["metadata"]["name"], phase.name, "began" if phase.ended is None else "ended", flush=True)
     try:
-        mesh_rig.experiment(cluster, manifest, settings.state / "experiments", tell=tell).run()
+        mesh_rig.experiment(cluster, manifest, settings.state / "experiments", on_phase=tell).run()
     except K8shaError as error:
         print(error, flush=True)
 print("over", flush=True)

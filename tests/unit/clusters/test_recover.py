@@ -184,7 +184,7 @@ def test_what_a_plan_took_is_given_back_when_the_cluster_is_gone(tmp_path: Path)
     assert undo.begin(cluster, "Node n", [Undo("PATCH", "/api/v1/nodes/n")]) == 0
     for name, program in (("path", ["touch", "there"]), ("workload", ["cat", "needed"])):
         way = {"of": ACTION, "action": program, "folder": str(tmp_path)}
-        undo.begin(cluster, f"{name} of east", way=way, apart=True)
+        undo.begin(cluster, f"{name} of east", undo_spec=way, outlives_cluster=True)
     journal.close(clean=False)
     (found,) = recover(settings, Registry(), quiet, ways=WAYS)
     assert found.removed == ["fault on path of east of cluster east"]
@@ -214,9 +214,11 @@ def test_a_cluster_that_was_cut_off_is_reached_again(tmp_path: Path) -> None:
         assert done.exists()
         done.write_text(f"{done.read_text()} {way['word']}")
 
-    fault("records", way={"of": "last", "word": "records"})
-    fault("users", way={"of": "last", "word": "users"})
-    fault("the path", way={"of": ACTION, "action": ["touch", "done"], "folder": str(tmp_path)})
+    fault("records", undo_spec={"of": "last", "word": "records"})
+    fault("users", undo_spec={"of": "last", "word": "users"})
+    fault(
+        "the path", undo_spec={"of": ACTION, "action": ["touch", "done"], "folder": str(tmp_path)}
+    )
     fault("a label")
     journal.close(clean=False)
     (found,) = recover(

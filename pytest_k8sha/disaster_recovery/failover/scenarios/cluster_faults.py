@@ -84,7 +84,7 @@ class Losing(Experiment):
     @property
     def fault(self) -> Fault:
         """The injection as a fault on a probe's timeline."""
-        return Fault(self.order.title, *self.engine.span)
+        return Fault(self.spec.title, *self.engine.span)
 
 
 def experiment(cluster: Cluster, member: Member, part: Part, folder: Path) -> Losing:
@@ -157,7 +157,10 @@ class SiteEngine(MembersEngine):
         for name, loss in self._losses.items():
             undo_spec = {"of": ACTION, "action": loss.restore, "folder": str(self._plan_folder)}
             number = undo.begin(
-                self._cluster, f"{name} of {self._cluster.name}", way=undo_spec, apart=True
+                self._cluster,
+                f"{name} of {self._cluster.name}",
+                undo_spec=undo_spec,
+                outlives_cluster=True,
             )
             self._active.append((number, loss))
 

@@ -124,7 +124,10 @@ class DrillEnvironment:
             cluster = self.clusters[patched.cluster if patched else self.first]
             undo_spec = {"of": PATCH if patched else HOME, "plan": str(self.path)}
             entry = undo.begin(
-                cluster, f"the users of {self.first}", way=undo_spec, apart=patched is None
+                cluster,
+                f"the users of {self.first}",
+                undo_spec=undo_spec,
+                outlives_cluster=patched is None,
             )
             yield traffic
             undo.end(cluster, entry)

@@ -36,7 +36,7 @@ def missing_ledger(service: Service, cluster: Cluster) -> str:
         return "the plan says service.ledger: false"
 
     url = f"{service.url.rstrip('/')}/{nonce('trial')}"
-    entry = undo.begin(cluster, f"the records {url}", way={"of": BOOK, "url": url})
+    entry = undo.begin(cluster, f"the records {url}", undo_spec={"of": BOOK, "url": url})
     stored = False
     try:
         remedy = "start the service, or set service.ledger: false if it does not accept writes"

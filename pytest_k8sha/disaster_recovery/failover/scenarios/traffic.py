@@ -171,7 +171,7 @@ class Traffic:
         ledger_ids = (self.book, *(f"{self.book}-{name}" for name in self.beside))
         ledger_urls = [self._ledger_url(ledger_id) for ledger_id in ledger_ids]
         entries = [
-            undo.begin(self.cluster, f"the records {url}", way={"of": BOOK, "url": url})
+            undo.begin(self.cluster, f"the records {url}", undo_spec={"of": BOOK, "url": url})
             for url in ledger_urls
         ]
         try:

@@ -42,18 +42,18 @@ MANIFESTS: Engines = ChainMap({}, _InstalledEngines())  # type: ignore[arg-type]
 
 
 def engine_for(
-    cluster: Cluster, order: ExperimentSpec, more: Engines = MappingProxyType({})
+    cluster: Cluster, experiment: ExperimentSpec, extra_engines: Engines = MappingProxyType({})
 ) -> ChaosEngine:
     """Returns a new engine for the experiment::
 
         spec = experiment_spec("lose-a-node", "stop", nodes={"count": 1}, hold="20s")
         Experiment(cluster, spec, engine_for(cluster, spec)).run()
 
-    ``more`` adds engines by API group, as the ``pytest_k8sha_chaos_engines`` hook does.
+    ``extra_engines`` adds engines by API group, as the ``pytest_k8sha_chaos_engines`` hook does.
 
     Raises `NotEvaluated` if no engine handles the API group of the manifest.
     """
-    spec = order.spec
+    spec = experiment.spec
     # A partition selects its targets with the block `pods`, but has an engine of its own.
     if spec.other_side is not None:
         return PartitionEngine(cluster)
@@ -65,9 +65,11 @@ def engine_for(
         return ENGINES[spec.block](cluster)
 
     group = str(spec.manifest.object.get("apiVersion", "")).partition("/")[0]
-    engines = {**MANIFESTS, **more}
+    engines = {**MANIFESTS, **extra_engines}
     if group not in engines:
         raise NotEvaluated(
-            f"{order.name}: no chaos engine supports this API group", value=group, allowed=engines
+            f"{experiment.name}: no chaos engine supports this API group",
+            value=group,
+            allowed=engines,
         )
     return engines[group](cluster)

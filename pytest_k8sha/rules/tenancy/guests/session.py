@@ -53,7 +53,9 @@ class GuestSession:
                 "path": path,
             }
             entry = undo.begin(
-                guest.cluster, f"{manifest['kind']} {name_of(manifest)} of {guest}", way=details
+                guest.cluster,
+                f"{manifest['kind']} {name_of(manifest)} of {guest}",
+                undo_spec=details,
             )
 
         created = resource.create(manifest)

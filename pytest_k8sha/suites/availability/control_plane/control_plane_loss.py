@@ -262,7 +262,7 @@ def _lose_quorum(measurement: LossMeasurement, action: str) -> None:
                 quorum_lost_at = clock.now()
                 live.hold(QUORUM_LOSS_SECONDS)
                 restarted_at = clock.now()
-                live.over()
+                live.mark_undone()
                 engine.give_back(action, live.report.targets[0])
                 _judge_no_acknowledgement(
                     judge, ledger, quorum_lost_at, restarted_at, fault, name=name

@@ -115,7 +115,7 @@ class LossMeasurement:
         """
         measurement = Measurement([probe])
         with experiment.running() as live:
-            fault = measurement.mark(Fault(experiment.order.title, *live.report.injected))
+            fault = measurement.mark(Fault(experiment.spec.title, *live.report.injected))
             yield live
             for error in measurement.await_recovery(self.goals[goal] + _RECOVERY_MARGIN):
                 self.judge_unsteady(goal, probe.outage(), fault, error.problem)
@@ -123,7 +123,7 @@ class LossMeasurement:
         recovered = experiment.report.phase("recover")
         fault.undone = experiment.report.origin + (recovered.ended or recovered.began)
         self.judge.passed(
-            f"{experiment.order.title} of {experiment.report.targets[0].name}",
+            f"{experiment.spec.title} of {experiment.report.targets[0].name}",
             experiment.report.effect,
         )
 

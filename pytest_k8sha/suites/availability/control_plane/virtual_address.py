@@ -155,7 +155,9 @@ class BalancerHosts:
         stop = [*self.plan.hosts[host], self.plan.stop or self.system.stop]
         start = [*self.plan.hosts[host], self.plan.start or self.system.start]
         restore = {"of": ACTION, "action": start, "folder": str(Path.cwd())}
-        entry = undo.begin(cluster, f"the API's proxy on {host}", way=restore, apart=True)
+        entry = undo.begin(
+            cluster, f"the API's proxy on {host}", undo_spec=restore, outlives_cluster=True
+        )
         try:
             fault = Fault(f"the proxy on {host} is stopped", clock.now())
             perform(stop, timeout=TIMEOUT)

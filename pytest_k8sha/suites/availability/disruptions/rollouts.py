@@ -121,7 +121,9 @@ class RolloutManager:
             deployment = {"name": workload.name, "namespace": workload.namespace}
             # Read it again: a release may have changed it since the inventory was read.
             current = Workload(self._cluster.resource("apps/v1", "Deployment").get(**deployment))
-            entry_id = undo.begin(self._cluster, str(workload), way={"of": IMAGES, **deployment})
+            entry_id = undo.begin(
+                self._cluster, str(workload), undo_spec={"of": IMAGES, **deployment}
+            )
             roll_back = partial(remove_init_container, self._cluster, deployment)
             started += self._change(
                 recorder, workload, _unpullable_patch(current), entry_id, roll_back

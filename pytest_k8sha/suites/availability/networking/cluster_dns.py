@@ -315,7 +315,7 @@ def lose_pod(cluster: Cluster, judge: Judge, threshold: TrialThreshold) -> None:
         dns_probe(cluster, server, threshold) as probe,
         Measurement([probe]).during("a pod of the name server", experiment.judged(judge)) as live,
     ):
-        live.hold(experiment.order.spec.hold)
+        live.hold(experiment.spec.spec.hold)
         probe.halt()  # waiting for the new pod would only dilute the error rate
 
     probe.judge(judge, server.ref)

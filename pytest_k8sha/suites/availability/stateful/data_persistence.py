@@ -257,7 +257,7 @@ def _write_marker(
     """Records the marker's removal in the journal, then writes the marker. Returns False if the write fails."""
     undo_entry: Object = {"of": MARK, "place": asdict(location), "word": marker}
     subject = f"{target.workload}: {location.folder}"
-    entry_id = undo.begin(cluster, subject, way=undo_entry)
+    entry_id = undo.begin(cluster, subject, undo_spec=undo_entry)
 
     def clean_up() -> None:
         try:

@@ -141,7 +141,7 @@ def test_an_experiment_needs_the_query_before_and_after_the_fault(
         "recoverWithin": "300ms",
         "steadyState": [metrics.query()],
     }
-    live.order = experiment_spec("stop", "stop", **spec)
+    live.spec = experiment_spec("stop", "stop", **spec)
     metrics.values = ["0"]
     with pytest.raises(Inconclusive, match="not >= 1"):
         live.run()

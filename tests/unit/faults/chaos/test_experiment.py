@@ -75,7 +75,7 @@ def test_what_would_be_ended_at_once_is_not_begun(
 
 
 def test_a_manual_abort_that_returns_nothing_does_not_abort() -> None:
-    engine, live = experiment(hand=lambda: None)
+    engine, live = experiment(manual_abort=lambda: None)
     live.run()
     assert engine.calls == ["inject", "recover"]
 
@@ -83,14 +83,14 @@ def test_a_manual_abort_that_returns_nothing_does_not_abort() -> None:
 def test_a_hand_ends_it_at_any_time() -> None:
     """Before the fault nothing is made, and nothing is waited for; later the fault is taken back."""
     pressed = Observation(holds=True, seen="it was asked for by hand")
-    engine, live = experiment(hand=lambda: pressed)
+    engine, live = experiment(manual_abort=lambda: pressed)
     with pytest.raises(
         Aborted, match="stop was aborted before its injection: it was asked for by hand"
     ):
         live.run()
     assert engine.calls == []
     engine, later = experiment(
-        hand=lambda: pressed if engine.calls else Observation(holds=False, seen="")
+        manual_abort=lambda: pressed if engine.calls else Observation(holds=False, seen="")
     )
     with pytest.raises(Aborted, match="s after its injection began: it was asked for by hand"):
         later.run()

@@ -27,7 +27,7 @@ def test_a_pod_fault_targets_all_named_pods() -> None:
         hold="10s",
         recoverWithin="500ms",
     )
-    assert experiment.order.model_dump() == expected.model_dump()
+    assert experiment.spec.model_dump() == expected.model_dump()
 
 
 def test_a_node_fault_accepts_only_the_given_risks() -> None:
@@ -38,7 +38,7 @@ def test_a_node_fault_accepts_only_the_given_risks() -> None:
     expected = experiment_spec(
         "cordon", "cordon", nodes=nodes, blastRadius="100%", accept=["foreign"], recoverWithin="60s"
     )
-    assert experiment.order.model_dump() == expected.model_dump()
+    assert experiment.spec.model_dump() == expected.model_dump()
 
 
 @pytest.mark.parametrize(

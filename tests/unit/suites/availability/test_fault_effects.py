@@ -83,7 +83,7 @@ class Removal:
     log: list[str]
 
     def __init__(self, _: Any, wanted: ExperimentSpec, *__: Any, **___: Any) -> None:
-        self.order = wanted
+        self.spec = wanted
         self._names = wanted.spec.pods.names if wanted.spec.pods else ()
 
     @contextmanager

@@ -61,7 +61,7 @@ def test_a_loss_that_is_never_made_up_for_is_reported(until: float, verdict: Ver
     )
     live = SimpleNamespace(report=report)
     experiment: Any = SimpleNamespace(
-        order=SimpleNamespace(title="kill kube-apiserver"),
+        spec=SimpleNamespace(title="kill kube-apiserver"),
         report=report,
         running=lambda: nullcontext(live),
     )

@@ -49,7 +49,9 @@ def backups(
         recorder=SimpleNamespace(wall=lambda: datetime(2026, 1, 1, tzinfo=UTC)),
         drill=SimpleNamespace(path=folder / "drill.yaml"),
         experiments=[
-            SimpleNamespace(cluster=cluster, order=order, over=lambda: events.append("fault ended"))
+            SimpleNamespace(
+                cluster=cluster, spec=order, mark_undone=lambda: events.append("fault ended")
+            )
         ],
         armed=False,
     )
