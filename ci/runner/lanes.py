@@ -109,8 +109,9 @@ class Lane:
 @cache
 def _test_modules() -> set[str]:
     """The paths of the modules of tests. Data, plug-ins and conftest.py are left out."""
-    paths = [path for path in ROOT.glob("tests/integration/**/*.py") if path.parent.name != "data"]
-    for folder in ("unit", "plugin", "mutants", "kind"):
+    nested = [*ROOT.glob("tests/integration/**/*.py"), *ROOT.glob("tests/kind/**/*.py")]
+    paths = [path for path in nested if "data" not in path.relative_to(ROOT).parts]
+    for folder in ("unit", "plugin", "mutants"):
         paths += ROOT.glob(f"tests/{folder}/*.py")
 
     return {str(path.relative_to(ROOT)) for path in paths if path.name != "conftest.py"}

@@ -199,7 +199,7 @@ def test_every_program_dies_with_its_parent() -> None:
     assert with_words(rf"{other_ways}|processes import [^\n]*\bstart\b") == [
         PACKAGE / "core" / "runtime" / "fork.py"
     ]
-    assert with_words(r"\bruntime\.fork\b|runtime import [^\n]*\bfork\b") == [
+    assert with_words(r"k8sha\.core\.runtime\.fork\b|runtime import [^\n]*\bfork\b") == [
         PACKAGE / "core" / "runtime" / "processes.py"
     ]
 

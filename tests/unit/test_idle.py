@@ -54,8 +54,9 @@ def test_nothing_heavy_is_imported(tmp_path: Path, args: tuple[str, ...]) -> Non
         own = {name for name in modules if name.startswith("pytest_k8sha")}
         xdist = {
             ".plugin.activation",
-            ".plugin.xdist",
-            ".plugin.xdist_files",
+            ".plugin.parallel",
+            ".plugin.parallel.xdist",
+            ".plugin.parallel.xdist_files",
             "._compat.attributes",
             "._compat.members",
             "._compat.names",

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import NetworkAddon, PolicyEffect
 from pytest_k8sha.rules.tenancy.network.addons import specs
@@ -11,10 +10,13 @@ from pytest_k8sha.systems.cilium import policy_evaluation
 from pytest_k8sha.systems.cilium.flow_relays import HUBBLE_RELAY
 from pytest_k8sha.systems.cilium.network_components import OPERATOR
 
+if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.objects import Object
+
 GROUP = "cilium.io"
 
 
-def _selects_pods(obj: Mapping[str, Any]) -> bool:
+def _selects_pods(obj: Object) -> bool:
     """A Cilium policy with a nodeSelector applies to nodes, not to pods."""
     return not specs(obj) or any("nodeSelector" not in spec for spec in specs(obj))
 

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import NetworkAddon, PolicyEffect
 from pytest_k8sha.rules.tenancy.network.addons import first_spec
 
+if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.objects import Object
 
-def _subnet_filters(obj: Mapping[str, Any]) -> bool:
+
+def _subnet_filters(obj: Object) -> bool:
     spec = first_spec(obj)
     return bool(spec.get("private") or spec.get("acls")) or spec.get("vpc") not in {
         None,

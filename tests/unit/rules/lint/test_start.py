@@ -94,7 +94,8 @@ def test_a_custom_resource_imports_only_the_checks_of_its_own_system(tmp_path: P
     command = [sys.executable, "-c", COMMAND, "lint", "--format", "json", str(tmp_path)]
     output = subprocess.run(command, text=True, capture_output=True, check=False, cwd=tmp_path)
     modules = {*output.stderr.split()}
-    systems = {name.split(".")[2] for name in modules if name.endswith(".checks")}
+    of_systems = [name for name in modules if name.startswith("pytest_k8sha.systems.")]
+    systems = {name.split(".")[2] for name in of_systems if name.endswith(".checks")}
     assert systems == {"thanos", "prometheus"}  # the first uses the second
     assert "pydantic" not in modules
     assert any(
