@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple
+from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.tenancy.network import namespace_labels, resolvers
@@ -38,6 +38,7 @@ from pytest_k8sha.rules.tenancy.network.resolvers import Connection
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.spec import Visitor
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.tenancy.network.admin import AdminPolicy
     from pytest_k8sha.rules.tenancy.network.policy import Direction, Policy, Selector
     from pytest_k8sha.rules.tenancy.network.steps import AllowRule
@@ -61,7 +62,7 @@ class Workload:
     name: str
     pod: Pod
     count: int = 1
-    obj: Mapping[str, Any] = field(default_factory=dict, compare=False, repr=False)
+    obj: Object = field(default_factory=dict, compare=False, repr=False)
     """The object of ``pod``; empty for a hypothetical pod."""
 
     def __str__(self) -> str:

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.objects import Object, name_of
 from pytest_k8sha.core.kubernetes.owners import controller_name
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.rules.tenancy.network import namespace_labels, unevaluated
@@ -434,7 +434,7 @@ class _Distinctions:
         self.blocks = list(blocks.values())
 
     def workloads(
-        self, objects: Iterable[Mapping[str, Any]], namespace: Namespace, address: str
+        self, objects: Iterable[Object], namespace: Namespace, address: str
     ) -> list[Workload]:
         """Groups the pods that have the same controller and that all policies treat alike. A pod without an IP is given
         ``address``."""

@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.kubernetes.conditions import finished_condition
-from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.objects import Object, name_of
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
 
-    Templates = dict[str, Mapping[str, Any]]
+    Templates = dict[str, Object]
 
 CONTROLLERS = {
     "apps/v1": ("Deployment", "StatefulSet", "DaemonSet", "ReplicaSet"),
@@ -46,7 +45,7 @@ def _read(cluster: Cluster, namespace: str) -> Templates | None:
     return templates | {f"Pod {name_of(pod)}": pod for pod in pods if not is_terminated(pod)}
 
 
-def _creates_pods(obj: Mapping[str, Any]) -> bool:
+def _creates_pods(obj: Object) -> bool:
     """Whether a controller's template counts. That of a Deployment's ReplicaSet or of a finished Job does not."""
     return not finished_condition(obj) and controller(obj).get("kind") != "Deployment"
 
@@ -75,7 +74,7 @@ def token_users(cluster: Cluster, namespace: str, account: str) -> list[str] | N
     return users
 
 
-def _projects_token(pod_spec: Mapping[str, Any]) -> bool:
+def _projects_token(pod_spec: Object) -> bool:
     for volume in pod_spec.get("volumes") or ():
         sources = (volume.get("projected") or {}).get("sources") or ()
         if any("serviceAccountToken" in source for source in sources):
@@ -83,9 +82,9 @@ def _projects_token(pod_spec: Mapping[str, Any]) -> bool:
     return False
 
 
-def containers(template: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+def containers(template: Object) -> list[Object]:
     return [*(template["spec"].get("initContainers") or ()), *template["spec"]["containers"]]
 
 
-def has_host_port(container: Mapping[str, Any]) -> bool:
+def has_host_port(container: Object) -> bool:
     return any(port.get("hostPort") for port in container.get("ports") or ())
