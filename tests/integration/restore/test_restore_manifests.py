@@ -1,17 +1,14 @@
 """`k8sha backup manifests` and `k8sha restore manifests`, as a user runs them, on a real control plane.
 
-The cluster is theirs alone: a backup holds whatever is there, so what other tests leave would be in it.
+The module has its own cluster, because a backup would include the objects that other tests leave behind.
 """
 
-from __future__ import annotations
-
-import copy
 import json
 import os
+import shutil
+import stat
 import sys
-from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import pytest
 import yaml
@@ -26,11 +23,17 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup.manifests import backup, restore
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Backup, Key
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.restore import manifests as restore_manifests
-from tests.conftest import KeptCluster, kept
+from pytest_k8sha.suites.restore import manifests as manifest_checks
+from tests.conftest import kept
 
 ROOT = Path(__file__).parents[3]
-HOOK = """
+VAULT_MANIFESTS = ROOT / "fixtures" / "restore" / "vault.yaml"
+TIMEOUT = 300.0
+USAGE_ERROR = 2
+PIN = 83017462
+
+# No server backs this webhook, so a restore has to create the Deed objects before it.
+BLOCKING_WEBHOOK = """
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration
 metadata: {name: deeds.vault.example.com}
@@ -42,223 +45,284 @@ webhooks:
   sideEffects: None
   admissionReviewVersions: [v1]
 """
-"""Nobody answers for it where everything is yet to come back: deeds have to be there before it."""
-COMMAND_TIMEOUT = 300.0
-"""Seconds for what takes one on a machine that does nothing else."""
+
+
+def command(kept_cluster, *arguments):
+    """Runs `k8sha` in an environment in which it finds the cluster."""
+    env = {**os.environ, **kept_cluster.env}
+    argv = [sys.executable, "-m", "pytest_k8sha.cli", *arguments]
+    return processes.run(argv, timeout=TIMEOUT, env=env, cwd=ROOT, check=False)
+
+
+def run_backup(kept_cluster, folder, *options):
+    return command(kept_cluster, "backup", "manifests", "vault", "--out", folder, *options)
+
+
+def run_restore(kept_cluster, folder, *options, into="vault"):
+    return command(kept_cluster, "restore", "manifests", folder, "--into", into, *options)
+
+
+def vault_object(api_version, kind, name, **fields):
+    metadata = {"name": name, "namespace": "vault"}
+    return {"apiVersion": api_version, "kind": kind, "metadata": metadata, **fields}
+
+
+def custom_resource_definition(kind, singular):
+    """The definition of Deed, under other names."""
+    objects = manifests.load([VAULT_MANIFESTS])
+    definition = next(obj for obj in objects if obj["kind"] == "CustomResourceDefinition")
+    definition["metadata"]["name"] = f"{singular}s.vault.example.com"
+    definition["spec"]["names"] = {
+        "kind": kind,
+        "listKind": f"{kind}List",
+        "plural": f"{singular}s",
+        "singular": singular,
+    }
+    return definition
+
+
+def application():
+    objects = manifests.load([VAULT_MANIFESTS])
+    for obj in objects:
+        # No controller in this cluster would remove a finalizer.
+        obj["metadata"].pop("finalizers", None)
+
+    # A backup omits the built-in kind Event, but must keep a custom kind of that name.
+    event_definition = custom_resource_definition("Event", "event")
+    event = vault_object("vault.example.com/v1", "Event", "auction", spec={"holder": "acme"})
+    return [*objects, event_definition, event, yaml.safe_load(BLOCKING_WEBHOOK)]
+
+
+def web_deployment(*, app_label, replicas):
+    labels = {"app": app_label}
+    pod_spec = {"containers": [{"name": "web", "image": "web"}]}
+    spec = {
+        "replicas": replicas,
+        "selector": {"matchLabels": labels},
+        "template": {"metadata": {"labels": labels}, "spec": pod_spec},
+    }
+    return vault_object("apps/v1", "Deployment", "web", spec=spec)
+
+
+def by_key(objects):
+    return {Key.of(obj): obj for obj in objects}
+
+
+def dry_run_restore(cluster, folder, backed_up, live_objects=()):
+    """Runs the check that the API server accepts a backup of one object, and returns its judge."""
+    saved = Backup(folder, by_key([backed_up]))
+    inspection = manifest_checks.BackupInspection(folder, saved, [], by_key(live_objects), {})
+
+    judge = Judge()
+    manifest_checks.accepted(judge, cluster, inspection)
+    return judge
 
 
 @pytest.fixture(scope="module")
-def vault(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[KeptCluster, Cluster]]:
-    """A kept cluster called ``vault`` with the example's objects in it."""
-    with kept(tmp_path_factory.mktemp("state"), "vault=local,nodes=1") as found:
-        run = Run("r-manifests", "test", 2**31)
-        cluster = Cluster(
-            found.state, LocalProvider(), run=run, private=tmp_path_factory.mktemp("private")
+def kept_cluster(tmp_path_factory):
+    with kept(tmp_path_factory.mktemp("state"), "vault=local,nodes=1") as started:
+        yield started
+
+
+@pytest.fixture(scope="module", autouse=True)
+def vault(kept_cluster, tmp_path_factory):
+    """The cluster, with the application installed."""
+    run = Run("r-manifests", "test", 2**31)
+    private = tmp_path_factory.mktemp("private")
+    cluster = Cluster(kept_cluster.state, LocalProvider(), run=run, private=private)
+    cluster.apply(application())
+    return cluster
+
+
+@pytest.fixture(scope="module")
+def backup_folder(tmp_path_factory):
+    return tmp_path_factory.mktemp("manifests") / "backup"
+
+
+@pytest.fixture(scope="module")
+def completed_backup(kept_cluster, backup_folder):
+    """Writes a backup to ``backup_folder``, and returns the command's summary."""
+    result = run_backup(kept_cluster, backup_folder, "--json")
+    assert result.code == 0, result.stderr
+    return json.loads(result.stdout)
+
+
+@pytest.mark.usefixtures("completed_backup")
+class TestBackup:
+    @pytest.mark.parametrize("kind", ["Deed", "Event"])
+    def test_includes_custom_resources(self, completed_backup, kind):
+        assert completed_backup["counts"][kind] == 1
+
+    def test_has_as_many_objects_as_the_application(self, completed_backup):
+        assert sum(completed_backup["counts"].values()) == len(application())
+
+    @pytest.mark.parametrize("path", [".", "Secret/vault.json"], ids=["folder", "secrets"])
+    def test_is_accessible_only_to_its_owner(self, backup_folder, path):
+        mode = (backup_folder / path).stat().st_mode
+
+        assert mode & (stat.S_IRWXG | stat.S_IRWXO) == 0
+
+    def test_refuses_a_folder_that_is_not_empty(self, kept_cluster, backup_folder):
+        result = run_backup(kept_cluster, backup_folder)
+
+        assert result.code == USAGE_ERROR, result.stderr
+        assert "not empty" in result.stderr
+
+
+@pytest.mark.usefixtures("completed_backup")
+class TestRestore:
+    def test_does_not_overwrite_objects_by_default(self, kept_cluster, backup_folder):
+        result = run_restore(kept_cluster, backup_folder)
+
+        assert result.code == USAGE_ERROR, result.stderr
+        assert "already holds" in result.stderr
+
+    def test_refuses_a_cluster_that_k8sha_did_not_create(self, kept_cluster, backup_folder):
+        result = run_restore(kept_cluster, backup_folder, into="context:prod")
+
+        assert result.code == USAGE_ERROR, result.stderr
+        assert "did not create" in result.stderr
+
+    def test_refuses_a_backup_that_lacks_a_file(self, kept_cluster, backup_folder, tmp_path):
+        incomplete = shutil.copytree(backup_folder, tmp_path / "backup")
+        (incomplete / "ConfigMap" / "vault.json").unlink()
+
+        result = run_restore(kept_cluster, incomplete, "--overwrite")
+
+        assert result.code == USAGE_ERROR, result.stderr
+        assert "is listed in metadata.json, but is missing" in result.stderr
+
+    def test_recreates_deleted_objects_unchanged(self, vault, kept_cluster, backup_folder):
+        webhook = yaml.safe_load(BLOCKING_WEBHOOK)
+        vault.resource(webhook["apiVersion"], webhook["kind"]).delete(webhook["metadata"]["name"])
+        namespaces = vault.resource("v1", "Namespace")
+        namespaces.delete("vault")
+        eventually(
+            lambda: namespaces.find("vault") is None, what="the namespace is gone", timeout=TIMEOUT
         )
-        cluster.apply(example())
-        yield found, cluster
+
+        result = run_restore(kept_cluster, backup_folder, "--overwrite", "--json")
+
+        assert result.code == 0, result.stdout + result.stderr
+        summary = json.loads(result.stdout)
+        assert summary["failures"] == {}
+        assert summary["counts"]["restored-equal"] == len(application())
+        deed = vault.resource("vault.example.com/v1", "Deed").get("main-street-1", "vault")
+        assert deed["spec"]["shares"] == 3
 
 
-def example() -> list[dict[str, Any]]:
-    """Without the finalizer, which nobody here would take away; with somebody's own kind that is called as one of the
-    cluster's, and with a webhook that refuses new deeds."""
-    objects = manifests.load([ROOT / "fixtures" / "restore" / "vault.yaml"])
-    for one in objects:
-        one["metadata"].pop("finalizers", None)
-    auctions = copy.deepcopy(
-        next(one for one in objects if one["kind"] == "CustomResourceDefinition")
-    )
-    auctions["metadata"]["name"] = "events.vault.example.com"
-    auctions["spec"]["names"] = {
-        "kind": "Event",
-        "listKind": "EventList",
-        "plural": "events",
-        "singular": "event",
-    }
-    meta = {"name": "auction", "namespace": "vault"}
-    auction = {
-        "apiVersion": "vault.example.com/v1",
-        "kind": "Event",
-        "metadata": meta,
-        "spec": {"holder": "acme"},
-    }
-    return [*objects, auctions, auction, yaml.safe_load(HOOK)]
+@pytest.fixture
+def conflicting_crd(vault):
+    """A second definition of the kind Deed, which the API server stores but never serves."""
+    crd = custom_resource_definition("Deed", "act")
+    yield crd
+    vault.resource(crd["apiVersion"], crd["kind"]).delete(crd["metadata"]["name"])
 
 
-def command(kept: KeptCluster, *words: str | Path) -> processes.Completed:
-    env = {**os.environ, **kept.env}
-    argv = [sys.executable, "-m", "pytest_k8sha.cli", *words]
-    return processes.run(argv, timeout=COMMAND_TIMEOUT, env=env, cwd=ROOT, check=False)
+def test_a_restore_continues_after_a_crd_with_a_name_conflict(vault, conflicting_crd, tmp_path):
+    config_map = vault_object("v1", "ConfigMap", "after")
+    saved = Backup(tmp_path, by_key([conflicting_crd, config_map]))
+
+    result = restore.restore(saved, vault)
+
+    assert result.applied == 1
+    assert [key.name for key in result.refused] == ["acts.vault.example.com"]
+    assert "already in use" in str(result.refused)
 
 
-def test_a_backup_is_made_and_used(vault: tuple[KeptCluster, Cluster], tmp_path: Path) -> None:
-    """What was deleted comes back equal; nothing is restored over what is there unless told, and nothing into a
-    cluster that k8sha did not make; a backup that cannot be read changes nothing."""
-    kept, cluster = vault
-    place = tmp_path / "backup"
-    made = command(kept, "backup", "manifests", "vault", "--out", place, "--json")
-    assert made.code == 0, made.stderr
-    about = json.loads(made.stdout)
-    assert (about["counts"]["Deed"], about["counts"]["Event"]) == (1, 1)
-    assert (
-        place.stat().st_mode & 0o077,
-        (place / "Secret" / "vault.json").stat().st_mode & 0o077,
-    ) == (0, 0)
-
-    again = command(kept, "backup", "manifests", "vault", "--out", place)
-    assert (again.code, "not empty" in again.stderr) == (2, True), again.stderr
-    over = command(kept, "restore", "manifests", place, "--into", "vault")
-    assert (over.code, "already holds" in over.stderr) == (2, True), over.stderr
-    foreign = command(kept, "restore", "manifests", place, "--into", "context:prod")
-    assert (foreign.code, "did not create" in foreign.stderr) == (2, True), foreign.stderr
-
-    hook = example()[-1]
-    cluster.resource(hook["apiVersion"], hook["kind"]).delete(hook["metadata"]["name"])
-    namespaces = cluster.resource("v1", "Namespace")
-    namespaces.delete("vault")
-    eventually(
-        lambda: namespaces.find("vault") is None,
-        what="the namespace is gone",
-        timeout=COMMAND_TIMEOUT,
-    )
-    back = command(kept, "restore", "manifests", place, "--into", "vault", "--overwrite", "--json")
-    assert back.code == 0, back.stdout + back.stderr
-    message = json.loads(back.stdout)
-    assert message["failures"] == {}
-    assert message["counts"]["restored-equal"] == len(example()) == sum(about["counts"].values())
-    assert (
-        cluster.resource("vault.example.com/v1", "Deed").get("main-street-1", "vault")["spec"][
-            "shares"
-        ]
-        == 3
-    )
-
-    (place / "ConfigMap" / "vault.json").unlink()
-    broken = command(kept, "restore", "manifests", place, "--into", "vault", "--overwrite")
-    assert (broken.code, "is listed in metadata.json, but is missing" in broken.stderr) == (
-        2,
-        True,
-    ), broken.stderr
+@pytest.fixture
+def live_deployment(vault):
+    (deployment,) = vault.apply([web_deployment(app_label="shop", replicas=0)])
+    yield deployment
+    vault.resource("apps/v1", "Deployment").delete("web", "vault")
 
 
-def test_a_kind_that_cannot_be_served_is_refused_alone(
-    vault: tuple[KeptCluster, Cluster], tmp_path: Path
-) -> None:
-    """A definition whose kind another one has is never served; the server says so, and what comes after it is
-    restored all the same."""
-    _, cluster = vault
-    definition = next(one for one in example() if one["kind"] == "CustomResourceDefinition")
-    definition["metadata"] = {"name": "acts.vault.example.com"}
-    definition["spec"]["names"] |= {"plural": "acts", "singular": "act"}
-    note = {
-        "apiVersion": "v1",
-        "kind": "ConfigMap",
-        "metadata": {"name": "after", "namespace": "vault"},
-    }
-    given = Backup(tmp_path, {Key.of(one): one for one in (definition, note)})
-    done = restore.restore(given, cluster)
-    assert (done.applied, [key.name for key in done.refused]) == (1, ["acts.vault.example.com"])
-    assert "already in use" in str(done.refused)
-    cluster.resource("apiextensions.k8s.io/v1", "CustomResourceDefinition").delete(
-        "acts.vault.example.com"
-    )
+@pytest.mark.parametrize(
+    ("replicas", "expected"),
+    [
+        pytest.param(1, Verdict.PASSED, id="valid backup"),
+        pytest.param(-1, Verdict.FAILED, id="invalid backup"),
+    ],
+)
+def test_a_dry_run_ignores_an_immutable_field_of_the_live_object(
+    vault, live_deployment, tmp_path, replicas, expected
+):
+    """The Deployment was recreated with another selector, which is no fault of the backup."""
+    backed_up = web_deployment(app_label="web", replicas=replicas)
+
+    judge = dry_run_restore(vault, tmp_path, backed_up, [live_deployment])
+
+    assert judge.conclude()[0] is expected, judge.findings
+    unchanged = vault.resource("apps/v1", "Deployment").get("web", "vault")
+    assert unchanged["spec"]["replicas"] == 0
 
 
-WEB = """
-apiVersion: apps/v1
-kind: Deployment
-metadata: {name: web, namespace: vault}
-spec:
-  replicas: 0
-  selector: {matchLabels: {app: web}}
-  template: {metadata: {labels: {app: web}}, spec: {containers: [{name: web, image: web}]}}
-"""
+@pytest.fixture(params=[{"pin": PIN}, PIN], ids=["value is a number", "stringData is a number"])
+def invalid_secret(request):
+    return vault_object("v1", "Secret", "pin", stringData=request.param)
 
 
-def test_what_cannot_be_changed_is_no_mistake_of_the_backup(
-    vault: tuple[KeptCluster, Cluster], tmp_path: Path
-) -> None:
-    """A Deployment was made anew with another selector since: the backup's is taken, by a rehearsal under another name.
-    One that is wrong by itself is not."""
-    _, cluster = vault
-    (live,) = cluster.apply([yaml.safe_load(WEB.replace("app: web", "app: shop"))])
-    for replicas, verdict in ((1, Verdict.PASSED), (-1, Verdict.FAILED)):
-        held = yaml.safe_load(WEB)
-        held["spec"]["replicas"] = replicas
-        key, judge = Key.of(held), Judge()
-        seen = restore_manifests.BackupInspection(
-            tmp_path, Backup(tmp_path, {key: held}), [], {key: live}, {}
-        )
-        restore_manifests.accepted(judge, cluster, seen)
-        assert judge.conclude()[0] is verdict, judge.findings
-    assert cluster.resource("apps/v1", "Deployment").get("web", "vault")["spec"]["replicas"] == 0
-    cluster.resource("apps/v1", "Deployment").delete("web", "vault")
-
-
-@pytest.mark.parametrize("held", [{"pin": 83017462}, 83017462], ids=["a number", "no map"])
-def test_a_refused_secret_stays_out_of_the_record(
-    held: Any, vault: tuple[KeptCluster, Cluster], tmp_path: Path
-) -> None:
-    """The API server quotes the value that it rejects. The record names the field without the value, and so does
-    `k8sha restore`, which refuses the file before it sends anything."""
-    kept, cluster = vault
-    secret = {
-        "apiVersion": "v1",
-        "kind": "Secret",
-        "metadata": {"name": "pin", "namespace": "vault"},
-    }
-    key, judge = Key.of(secret), Judge()
-    given = {**secret, "stringData": held}
-    restore_manifests.accepted(
-        judge,
-        cluster,
-        restore_manifests.BackupInspection(tmp_path, Backup(tmp_path, {key: given}), [], {}, {}),
-    )
-    (finding,) = judge.findings
+def test_the_value_of_a_rejected_secret_is_redacted(vault, invalid_secret, tmp_path):
+    (finding,) = dry_run_restore(vault, tmp_path, invalid_secret).findings
     assert finding.verdict is Verdict.FAILED
-    assert "83017462" in finding.seen, "this server quotes nothing: the test proves nothing"
-    message = Redactor().text(finding.seen)
-    assert ("83017462" in message, ".stringData" in message) == (False, True), message
-    (tmp_path / "pin.yaml").write_text(yaml.safe_dump(given))
-    done = command(kept, "restore", "manifests", tmp_path, "--into", "vault", "--json")
-    assert (done.code, "stringData" in done.stdout, "83017462" in done.stdout + done.stderr) == (
-        2,
-        True,
-        False,
-    ), done
+    assert str(PIN) in finding.seen, "the test needs an API server that quotes the value"
+
+    redacted = Redactor().text(finding.seen)
+
+    assert str(PIN) not in redacted
+    assert ".stringData" in redacted
 
 
-def test_a_group_that_does_not_answer_is_no_empty_one(
-    vault: tuple[KeptCluster, Cluster], tmp_path: Path
-) -> None:
-    """Where an aggregated API is down nobody knows what it holds: there is no backup, and the reason names it. One that
-    only works figures out is no hole."""
-    kept, cluster = vault
-    services = cluster.resource("apiregistration.k8s.io/v1", "APIService")
-    for group in ("deeds.example.com", "custom.metrics.k8s.io"):
-        there = {"name": "nobody", "namespace": "default"}
+def test_a_restore_does_not_print_the_value_of_an_invalid_secret(
+    kept_cluster, invalid_secret, tmp_path
+):
+    (tmp_path / "pin.yaml").write_text(yaml.safe_dump(invalid_secret))
+
+    result = run_restore(kept_cluster, tmp_path, "--json")
+
+    assert result.code == USAGE_ERROR, result
+    assert "stringData" in result.stdout
+    assert str(PIN) not in result.stdout + result.stderr
+
+
+def unlisted_resources(cluster):
+    cluster.client.discovery.forget()
+    _, unlisted = backup.inventory(cluster)
+    return set(unlisted)
+
+
+@pytest.fixture
+def unavailable_aggregated_apis(vault):
+    groups = ("deeds.example.com", "custom.metrics.k8s.io")
+    api_services = vault.resource("apiregistration.k8s.io/v1", "APIService")
+    for group in groups:
         spec = {
             "group": group,
             "version": "v1",
-            "service": there,
+            "service": {"name": "missing", "namespace": "default"},
             "groupPriorityMinimum": 100,
             "versionPriority": 100,
+            "insecureSkipTLSVerify": True,
         }
-        services.create(
-            {"metadata": {"name": f"v1.{group}"}, "spec": {**spec, "insecureSkipTLSVerify": True}}
-        )
+        api_services.create({"metadata": {"name": f"v1.{group}"}, "spec": spec})
 
-    def unlisted() -> set[str]:
-        cluster.client.discovery.forget()
-        return set(backup.inventory(cluster)[1])
+    yield
 
+    for group in groups:
+        api_services.delete(f"v1.{group}")
+    eventually(lambda: not unlisted_resources(vault), what="every API is listed", timeout=TIMEOUT)
+
+
+@pytest.mark.usefixtures("unavailable_aggregated_apis")
+def test_a_backup_fails_while_an_aggregated_api_is_unavailable(vault, kept_cluster, tmp_path):
+    # A metrics API stores no objects, so a backup does not need it.
     eventually(
-        lambda: unlisted() == {"*.deeds.example.com"},
-        what="the hole is seen",
-        timeout=COMMAND_TIMEOUT,
+        lambda: unlisted_resources(vault) == {"*.deeds.example.com"},
+        what="only the API that stores objects is reported",
+        timeout=TIMEOUT,
     )
-    made = command(kept, "backup", "manifests", "vault", "--out", tmp_path / "backup")
-    assert (made.code, "*.deeds.example.com" in made.stderr) == (2, True), made.stderr
-    for group in ("deeds.example.com", "custom.metrics.k8s.io"):
-        services.delete(f"v1.{group}")
-    eventually(lambda: not unlisted(), what="the hole is closed", timeout=COMMAND_TIMEOUT)
+
+    result = run_backup(kept_cluster, tmp_path / "backup")
+
+    assert result.code == USAGE_ERROR, result.stderr
+    assert "*.deeds.example.com" in result.stderr
