@@ -1,6 +1,7 @@
 """Functions, classes and constants of earlier releases that were renamed or moved."""
 
 NAMES = {
+    "core.kubernetes.timestamps": {"hours": "core.durations:format_hours"},
     "core.model": {"Finding": "core.finding:Finding"},
     "core.plan_file": {"mistakes_of": "core.yaml_io.models:errors_of"},
     "core.runtime.processes": {"go_first": "raise_priority", "naming": "processes_by_path"},
@@ -211,6 +212,7 @@ NAMES = {
     "disaster_recovery.failover.tcp_forwarder": {"Wires": "TcpForwarder"},
     "clusters.faults": {"Made": "clusters.methods.setup_verbs:T"},
     "clusters.identity": {"SameCluster": "DuplicateCluster", "twins": "duplicates"},
+    "clusters.providers.local.progress": {"span": "core.durations:format_minutes"},
     "clusters.providers.twin.versions": {"minor": "_compat.functions:minor"},
     "clusters.provisioner": {"Keeper": "ClusterProvisioner"},
     "clusters.cleanup.recover": {
@@ -345,6 +347,7 @@ NAMES = {
     },
     "rules.lint.engine.structure": {"said": "describe_value"},
     "rules.lint.engine.text_edits": {"to_schedule": "systems.chaos_mesh.lint.legacy:to_schedule"},
+    "reports.labels": {"seconds": "core.durations:format_duration"},
     "reports.nightly.installation": {"Object": "core.kubernetes.objects:Object"},
     "reports.nightly.store": {"BucketStore": "systems.s3.record_stores:BucketStore"},
     "plugin.parallel.cluster_locks": {"Turns": "ClusterLocks"},
@@ -421,6 +424,17 @@ NAMES = {
         "REPLACED": "BRIEF_OUTAGE",
     },
     "faults.probes.cluster_health.transition": {"Moment": "ObservedTransition"},
+    "systems.chaos_mesh.value_formats": {
+        "number": "core.number_text:parse_number",
+        "duration": "core.kubernetes.go_durations:parse",
+        "is_label_value": "core.kubernetes.names:is_label_value",
+        "is_label_key": "core.kubernetes.names:is_label_key",
+        "is_subdomain": "core.kubernetes.names:is_subdomain",
+        "in_one_unit": "core.kubernetes.go_durations:in_one_unit",
+        "DAY": "core.kubernetes.go_durations:DAY",
+        "SECOND": "core.kubernetes.go_durations:SECOND",
+        "UNITS": "core.kubernetes.go_durations:UNITS",
+    },
     "clusters.providers.local.control": {
         "LocalFaults": "clusters.providers.local.faults:LocalFaults"
     },
@@ -917,9 +931,18 @@ NAMES = {
         "largest": "disaster_recovery.backup.databases.dump_files:largest",
     },
     "systems.postgres.tables": {"SAMPLED": "FULL_SAMPLE_BYTES"},
-    "systems.s3.checks": {"ROW": "MEDIAN_WINDOW", "Stock": "StoredBackups", "cared": "protected"},
+    "systems.s3.checks": {
+        "DAY": "core.durations:DAY",
+        "ROW": "MEDIAN_WINDOW",
+        "Stock": "StoredBackups",
+        "cared": "protected",
+    },
     "systems.velero.modifiers": {"Object": "core.kubernetes.objects:Object"},
-    "systems.velero.backup_checks": {"LOOKED": "MAX_STATUS_AGE", "SENT": "MAX_UPDATE_DELAY"},
+    "systems.velero.backup_checks": {
+        "DAY": "core.durations:DAY",
+        "LOOKED": "MAX_STATUS_AGE",
+        "SENT": "MAX_UPDATE_DELAY",
+    },
     "systems.velero.expected": {
         "after": "expected_objects",
         "Object": "core.kubernetes.objects:Object",
@@ -1154,6 +1177,11 @@ NAMES = {
     "rules.workloads.fixes.rollouts": {
         "is_recreated": "_compat.functions:is_recreated",
         "unavailable": "_compat.functions:unavailable",
+    },
+    "rules.workloads.health.state": {
+        "moment_of": "core.kubernetes.timestamps:seconds_or_zero",
+        "WEEK": "core.durations:WEEK",
+        "DAY": "core.durations:DAY",
     },
     "rules.workloads.model": {
         "RuleResult": "_compat.results:RuleResult",

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from pytest_k8sha.cli import console, options
-from pytest_k8sha.core import commands
+from pytest_k8sha.core import commands, durations
 from pytest_k8sha.core.errors import K8shaError, UsageError
 from pytest_k8sha.core.settings import Settings
 
@@ -118,7 +118,7 @@ def status(*, as_json: bool) -> None:
                 row["version"] or "?",
                 row["processes"],
                 f"{row['memory_mib']} MiB",
-                _age(row["age_s"]),
+                durations.format_whole_units(row["age_s"]),
                 row["kubeconfig"],
             ]
             for row in rows
@@ -241,14 +241,6 @@ def _version(keeper: ClusterProvisioner, state: ClusterState) -> str:
             return str(cluster.client.request("GET", "/version", timeout=3.0).get("gitVersion", ""))
         except K8shaError:
             return ""
-
-
-def _age(seconds: int) -> str:
-    minutes, rest = divmod(seconds, 60)
-    hours, minutes = divmod(minutes, 60)
-    if hours:
-        return f"{hours} h {minutes} min"
-    return f"{minutes} min {rest} s" if minutes else f"{rest} s"
 
 
 def _quiet(_: str) -> None:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 import click
 
 from pytest_k8sha.cli import console, options
+from pytest_k8sha.core.durations import HOUR
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.settings import Settings
 
@@ -177,7 +178,7 @@ def _opened(name: str, ceiling: Impact) -> Iterator[Cluster]:
                 )
             state = kept[name]
 
-        run = Run(nonce("command"), "k8sha-command", int(clock.epoch()) + 3600)
+        run = Run(nonce("command"), "k8sha-command", int(clock.epoch()) + HOUR)
         yield Cluster(
             state, registry.get(state.provider), run=run, private=private, ceiling=ceiling
         )

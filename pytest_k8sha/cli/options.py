@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 import click
 
 from pytest_k8sha.cli.app import DEBUG, JSON
+from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.settings import bundled
 
@@ -38,7 +39,7 @@ class Seconds(click.FloatRange):
     ) -> float:
         seconds: float = super().convert(value, param, ctx)
         problem = f"{value} is not a number of seconds up to a day (86400)."
-        if seconds <= 86400:
+        if seconds <= DAY:
             return seconds
         return self.fail(problem, param, ctx)
 

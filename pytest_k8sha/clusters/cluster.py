@@ -29,6 +29,7 @@ from pytest_k8sha.clusters.verbs.images import replaced
 from pytest_k8sha.clusters.verbs.node_images import NodeImages
 from pytest_k8sha.clusters.verbs.sources import Source, read
 from pytest_k8sha.core.assertions.caller import is_internal
+from pytest_k8sha.core.durations import HOUR
 from pytest_k8sha.core.errors import (
     ApiError,
     EnvironmentFailure,
@@ -55,7 +56,7 @@ if TYPE_CHECKING:
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
-TOKEN_SPEC = {"expirationSeconds": 3600}
+TOKEN_SPEC = {"expirationSeconds": HOUR}
 
 NAMESPACE_DEADLINE = 120.0
 """Seconds to wait for a namespace to be deleted. Its controller retries only after half of the pods' grace period, so a
@@ -605,7 +606,7 @@ class Cluster(
         spec = {
             "request": base64.b64encode(request.encode()).decode(),
             "signerName": "kubernetes.io/kube-apiserver-client",
-            "expirationSeconds": 3600,
+            "expirationSeconds": HOUR,
             "usages": ["client auth"],
         }
         csr = csrs.create({"metadata": {"name": nonce("k8sha-user")}, "spec": spec})

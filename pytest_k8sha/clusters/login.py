@@ -6,6 +6,7 @@ from typing import Any
 
 from pytest_k8sha.clusters.kube.client import Client
 from pytest_k8sha.clusters.kube.kubeconfig import Context
+from pytest_k8sha.core.durations import HOUR
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Impact, Run
 from pytest_k8sha.core.safety.guard import Guard
@@ -59,7 +60,7 @@ def create(context: Context, role: dict[str, Any], private: Path) -> tuple[dict[
             }
         )
 
-    request = {"spec": {"expirationSeconds": 8 * 3600}}
+    request = {"spec": {"expirationSeconds": 8 * HOUR}}
     status = client.request("POST", accounts.kind.path(name, name, "token"), body=request)["status"]
     entry = {
         "name": context.name,

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.durations import HOUR
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.model import Run
 from pytest_k8sha.core.runtime.processes import ProcessId
@@ -21,7 +22,7 @@ from pytest_k8sha.core.safety.journal import Journal
 if TYPE_CHECKING:
     from pytest_k8sha.core.settings import Settings
 
-LIFETIME = 6 * 3600
+LIFETIME = 6 * HOUR
 """Seconds after which any process may delete a run's leftovers."""
 
 RUN_FILE = "run.json"

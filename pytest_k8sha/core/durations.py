@@ -1,19 +1,29 @@
-"""Durations as people write them: the one parser of options, objectives, experiments and plan files."""
+"""Durations as people write them in options, objectives, experiments and plan files, and read them in messages.
+
+All values are seconds. `kubernetes.go_durations` has the syntax of manifests.
+"""
 
 from __future__ import annotations
 
 import re
 
-SECONDS = {
+from pytest_k8sha.core.kubernetes import go_durations
+
+MINUTE = 60
+HOUR = 60 * MINUTE
+DAY = 24 * HOUR
+WEEK = 7 * DAY
+
+SECONDS: dict[str, float] = {
     "ns": 1e-9,
     "us": 1e-6,
     "µs": 1e-6,
     "ms": 0.001,
     "s": 1.0,
-    "m": 60.0,
-    "min": 60.0,
-    "h": 3600.0,
-    "d": 86400.0,
+    "m": MINUTE,
+    "min": MINUTE,
+    "h": HOUR,
+    "d": DAY,
 }
 """The units."""
 
@@ -35,3 +45,46 @@ def seconds(text: str) -> float | None:
     if end and end == len(text) and total <= LONGEST:
         return total
     return None
+
+
+def text_of(seconds: float) -> str:
+    """Formats a duration as it is written in a file, such as ``90s`` or ``15m``."""
+    return go_durations.in_one_unit(round(seconds * go_durations.SECOND))
+
+
+def format_duration(value: float | None) -> str:
+    """Formats a measured duration: ``12 ms``, ``3.4 s``, ``2 min 5 s``."""
+    if value is None:
+        return "unknown"
+
+    # The limits are where rounding would give "1000 ms" and "100.0 s".
+    if value < 0.9995:
+        return f"{value * 1000:.0f} ms"
+    if value < 99.95:
+        return f"{value:.1f} s"
+    return format_whole_units(round(value))
+
+
+def format_whole_units(seconds: int) -> str:
+    """Formats a duration without fractions: ``3 s``, ``2 min 5 s``, ``26 h 10 min``."""
+    minutes, rest = divmod(seconds, MINUTE)
+    hours, minutes = divmod(minutes, 60)
+    if hours:
+        return f"{hours} h {minutes} min"
+    if minutes:
+        return f"{minutes} min {rest} s"
+    return f"{rest} s"
+
+
+def format_minutes(seconds: float) -> str:
+    """Formats an estimate in minutes, or a short one in seconds: ``40 s``, ``3 min``."""
+    if seconds < 100:
+        return f"{seconds:.0f} s"
+    return f"{seconds / MINUTE:.0f} min"
+
+
+def format_hours(seconds: float) -> str:
+    """Formats an age in hours, or a short one in seconds: ``300 s``, ``26.5 h``."""
+    if seconds < 10 * MINUTE:
+        return f"{seconds:.0f} s"
+    return f"{seconds / HOUR:.1f} h"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pytest_k8sha.clusters.kube import kubeconfig, manifests
+from pytest_k8sha.core.durations import text_of
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.network import http_request
@@ -15,7 +16,6 @@ from pytest_k8sha.drills import tabletop_validation
 from pytest_k8sha.drills.spec import KINDS, Condition, Standby, Step, walk
 from pytest_k8sha.drills.step_validation import StepValidation, exactly_one
 from pytest_k8sha.faults.chaos.abort import Abort
-from pytest_k8sha.faults.chaos.spec import text_of
 from pytest_k8sha.faults.probes.data_loss import ledger_stores
 from pytest_k8sha.faults.probes.objective import Clause, Objective
 from pytest_k8sha.faults.probes.pod_target import check_askable

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from markdown_it import MarkdownIt
 
+from pytest_k8sha.core import durations
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.json_values import plain
 from pytest_k8sha.core.safety.redact import Redactor
@@ -336,7 +337,7 @@ def _limit(seconds: float | None) -> str:
 
 
 def _seconds(seconds: float | None) -> str:
-    return "" if seconds is None else labels.seconds(seconds)
+    return "" if seconds is None else durations.format_duration(seconds)
 
 
 def _text(value: Any) -> str:
@@ -371,4 +372,4 @@ def _mean_time(incidents: list[Incident], span: str) -> str:
     share = f" ({len(times)} of {len(incidents)})" if len(times) < len(incidents) else ""
     if not times:
         return "unknown"
-    return f"{labels.seconds(fmean(times))}{share}"
+    return f"{durations.format_duration(fmean(times))}{share}"

@@ -11,6 +11,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from pytest_k8sha.core import durations
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.hash_chain import raw_lines
@@ -172,7 +173,7 @@ class DrillReport:
     @property
     def duration(self) -> str:
         if self.drill.duration is not None:
-            return labels.seconds(self.drill.duration)
+            return durations.format_duration(self.drill.duration)
         return "not stated" if self.drill.recorded_afterwards else "no end recorded"
 
     @staticmethod
@@ -330,7 +331,7 @@ class DrillReport:
         seconds = (time - (self.fault.time if self.fault else self.drill.started)).total_seconds()
         if not seconds:
             return "0"
-        return f"{'-' if seconds < 0 else '+'}{labels.seconds(abs(seconds))}"
+        return f"{'-' if seconds < 0 else '+'}{durations.format_duration(abs(seconds))}"
 
     @staticmethod
     def clock(time: datetime) -> str:

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha import __version__
 from pytest_k8sha.clusters.dependencies.graph import parts_of
-from pytest_k8sha.core import clock, commands, files
+from pytest_k8sha.core import clock, commands, durations, files
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.settings import Settings
@@ -304,7 +304,7 @@ def _environment() -> Environment:
         listed=labels.listed,
         of=_with_verdict,
         rate=labels.rate,
-        seconds=labels.seconds,
+        seconds=durations.format_duration,
         slug=_css_class,
         sum_duration=_total_duration,
         when=when,

@@ -301,23 +301,6 @@ def first_seen(result: Result) -> tuple[str, str]:
     return next(((finding.subject, finding.seen) for finding in findings), ("", result.reason))
 
 
-def seconds(value: float | None) -> str:
-    """Formats a duration: ``12 ms``, ``3.4 s``, ``2 min 5 s``."""
-    if value is None:
-        return "unknown"
-    # The limits are where rounding would give "1000 ms" and "100.0 s".
-    if value < 0.9995:
-        return f"{value * 1000:.0f} ms"
-    if value < 99.95:
-        return f"{value:.1f} s"
-
-    minutes, rest = divmod(round(value), 60)
-    hours, minutes = divmod(minutes, 60)
-    if hours:
-        return f"{hours} h {minutes} min"
-    return f"{minutes} min {rest} s"
-
-
 def figure(value: object) -> str:
     """Formats a number. Rounds fractions to four significant digits, and avoids exponents where that is readable."""
     if isinstance(value, bool) or not isinstance(value, (int, float)):

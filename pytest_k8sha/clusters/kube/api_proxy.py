@@ -24,6 +24,7 @@ from pytest_k8sha.clusters.kube.client import chunks_of
 from pytest_k8sha.clusters.kube.foreign_requests import read_secrets_again
 from pytest_k8sha.clusters.kube.kubeconfig import single_context
 from pytest_k8sha.core import files, yaml_io
+from pytest_k8sha.core.durations import HOUR
 from pytest_k8sha.core.errors import ApiError, ImpactRefused, K8shaError, TransportError
 from pytest_k8sha.core.network import api_only
 from pytest_k8sha.core.runtime.unexpected_errors import log_unexpected
@@ -36,7 +37,7 @@ if TYPE_CHECKING:
     Relay = Callable[..., urllib3.BaseHTTPResponse]
 
 HOST = "127.0.0.1"
-SILENCE = 3600.0
+SILENCE = HOUR
 """Seconds that a watch may be idle."""
 
 _PASSED_ON = ("accept", "user-agent", "kubectl-command")

@@ -11,20 +11,22 @@ from datetime import date, timedelta
 from functools import cache
 from itertools import pairwise, product
 
-from pytest_k8sha.clusters.kube.units import SECOND, duration
+from pytest_k8sha.core.durations import DAY, HOUR, MINUTE
+from pytest_k8sha.core.kubernetes import go_durations
+from pytest_k8sha.core.kubernetes.go_durations import SECOND
 
 DESCRIPTORS = {
-    "@yearly": 365 * 86400,
-    "@annually": 365 * 86400,
-    "@monthly": 28 * 86400,
-    "@weekly": 7 * 86400,
-    "@daily": 86400,
-    "@midnight": 86400,
-    "@hourly": 3600,
+    "@yearly": 365 * DAY,
+    "@annually": 365 * DAY,
+    "@monthly": 28 * DAY,
+    "@weekly": 7 * DAY,
+    "@daily": DAY,
+    "@midnight": DAY,
+    "@hourly": HOUR,
 }
 """The predefined schedules, each with its minimum interval in seconds."""
 
-_LONGEST_INTERVALS = {"@monthly": 31 * 86400, "@yearly": 366 * 86400, "@annually": 366 * 86400}
+_LONGEST_INTERVALS = {"@monthly": 31 * DAY, "@yearly": 366 * DAY, "@annually": 366 * DAY}
 """The predefined schedules whose interval varies, each with its maximum."""
 
 _MONTH_NAMES = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec")
@@ -67,21 +69,23 @@ def parse(text: str, fields: int | None = None) -> Cron:
 @cache
 def longest_interval(text: str) -> int | None:
     """The longest time between two runs of a schedule, in seconds; None if it never runs. Raises `CronError`."""
-    cron = parse(text)
-    if cron.never:
-        return None
-
     body = _without_zone(text)
     if body.startswith("@"):
+        cron = _descriptor(body)
+        if cron.never:
+            return None
         return _LONGEST_INTERVALS.get(body, cron.interval // SECOND)
 
     schedule = _Schedule.parse(body)
+    if schedule.never:
+        return None
+
     times = schedule.times_of_day()
     gaps = [later - earlier for earlier, later in pairwise(times)]
 
     # The last run of a day is followed by the first run of the next matching day.
     days = max((later - earlier).days for earlier, later in pairwise(schedule.dates()))
-    gaps.append(days * 86400 - (times[-1] - times[0]))
+    gaps.append(days * DAY - (times[-1] - times[0]))
     return max(gaps)
 
 
@@ -133,7 +137,7 @@ class _Schedule:
     def times_of_day(self) -> list[int]:
         """Returns the times of the runs, in seconds after midnight."""
         times = product(self.hours, self.minutes, self.seconds)
-        return sorted(3600 * hour + 60 * minute + second for hour, minute, second in times)
+        return sorted(HOUR * hour + MINUTE * minute + second for hour, minute, second in times)
 
     def dates(self) -> list[date]:
         """Returns the matching dates of 29 years. Weekdays and leap years repeat after 28."""
@@ -165,7 +169,7 @@ def _descriptor(body: str) -> Cron:
     if body in DESCRIPTORS:
         return Cron(DESCRIPTORS[body] * SECOND)
     if body.startswith("@every "):
-        every = duration(body.removeprefix("@every ").strip())
+        every = go_durations.parse(body.removeprefix("@every ").strip())
         if every is None:
             raise CronError(f"{body.removeprefix('@every ').strip()!r} is not a valid duration")
         return Cron(max(every // SECOND, 1) * SECOND, never=every <= 0)
@@ -214,8 +218,8 @@ def _least_gap(seconds: set[int], minutes: set[int], hours: set[int]) -> int:
     if len(seconds) > 1:
         return _gap(seconds, 60) * SECOND
     if len(minutes) > 1:
-        return _gap(minutes, 60) * 60 * SECOND
-    return _gap(hours, 24) * 3600 * SECOND
+        return _gap(minutes, 60) * MINUTE * SECOND
+    return _gap(hours, 24) * HOUR * SECOND
 
 
 def _gap(values: set[int], cycle: int) -> int:

@@ -5,13 +5,13 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
-from datetime import datetime
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.usage import model
 from pytest_k8sha.clusters.usage.model import Peaks
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
+from pytest_k8sha.core.kubernetes.timestamps import parse_timestamp
 from pytest_k8sha.core.text import listed
 
 if TYPE_CHECKING:
@@ -103,7 +103,7 @@ def _without_earlier_nodes(peaks: Peaks, nodes: Sequence[Object]) -> Peaks:
     for node in nodes:
         created = node["metadata"].get("creationTimestamp")
         if created:
-            age = clock.wall() - datetime.fromisoformat(created)
+            age = clock.wall() - parse_timestamp(created)
             whole_days |= dict.fromkeys(_reusable_keys(node), max(age.days, 0))
 
     series = dict(peaks.series)

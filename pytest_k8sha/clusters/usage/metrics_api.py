@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.usage.model import Amount, Usage
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.durations import HOUR
 from pytest_k8sha.core.errors import ApiError, RequestError, UsageError
 from pytest_k8sha.core.kubernetes import quantity
 from pytest_k8sha.core.kubernetes.objects import name_of
@@ -19,7 +20,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
 
 GROUP = "metrics.k8s.io"
-_MAX_SAMPLE_AGE = 3600
+_MAX_SAMPLE_AGE = HOUR
 """Seconds. metrics-server takes a sample at least every minute; the rest allows for clocks that differ."""
 _MALFORMED = (LookupError, TypeError, ValueError, OverflowError, UsageError)
 _USUAL_UNITS = {"n": 1e-9, "Ki": 1024.0}

@@ -1,12 +1,20 @@
-"""The rule that the API server applies to the name of every object.
+"""The rules for the names of objects, and for the keys and values of labels.
 
-Most kinds have a stricter rule too, which only the API server knows. Roles and bindings have none: their names can have
+Each name is a path segment, and most kinds have a stricter rule. Roles and bindings have none: their names can have
 any length, and contain spaces and control characters.
+
+Source: https://kubernetes.io/docs/concepts/overview/working-with-objects/names/
 """
 
 from __future__ import annotations
 
+import re
+
 PATH_SEGMENT = 'a string without / and %, other than "." and "..", is expected'
+
+_DNS_LABEL = r"[a-z0-9](?:[-a-z0-9]*[a-z0-9])?"
+_SUBDOMAIN = re.compile(rf"{_DNS_LABEL}(?:\.{_DNS_LABEL})*\Z")
+_LABEL = re.compile(r"(?:[A-Za-z0-9](?:[-A-Za-z0-9_.]*[A-Za-z0-9])?)?\Z")
 
 
 def is_path_segment(name: object) -> bool:
@@ -17,3 +25,19 @@ def is_path_segment(name: object) -> bool:
         and "/" not in name
         and "%" not in name
     )
+
+
+def is_subdomain(text: str) -> bool:
+    """Whether a text may name an object (DNS-1123 subdomain, at most 253 characters)."""
+    return len(text) <= 253 and _SUBDOMAIN.match(text) is not None
+
+
+def is_label_value(text: str) -> bool:
+    """Whether a text may be the value of a label. It may be empty."""
+    return len(text) <= 63 and _LABEL.match(text) is not None
+
+
+def is_label_key(text: str) -> bool:
+    """Whether a text may be the key of a label, such as ``app.kubernetes.io/name``."""
+    prefix, slash, name = text.rpartition("/")
+    return bool(name) and is_label_value(name) and (not slash or is_subdomain(prefix))

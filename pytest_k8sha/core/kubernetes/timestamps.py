@@ -1,17 +1,36 @@
-"""Times of the API, and times for people."""
+"""Parses and formats the timestamps of the API, which follow RFC 3339.
+
+Source: `Time` and `MicroTime` in k8s.io/apimachinery/pkg/apis/meta/v1.
+"""
 
 from __future__ import annotations
 
-from datetime import datetime
+from datetime import UTC, datetime
+
+
+def parse_timestamp(stamp: str) -> datetime:
+    """Parses a timestamp such as ``2024-05-01T12:00:00Z``. Raises ValueError."""
+    return datetime.fromisoformat(stamp)
 
 
 def seconds_of(stamp: str) -> float:
-    """A time of the API, in seconds since the epoch."""
-    return datetime.fromisoformat(stamp).timestamp()
+    """Returns a timestamp as Unix time. Raises ValueError."""
+    return parse_timestamp(stamp).timestamp()
 
 
-def hours(seconds: float) -> str:
-    """A duration for people: in seconds, or in hours."""
-    if seconds < 600:
-        return f"{seconds:.0f} s"
-    return f"{seconds / 3600:.1f} h"
+def seconds_or_zero(timestamp: object) -> float:
+    """Returns a timestamp as Unix time; 0 if it is missing, invalid or before 1970, as the zero time of Go is."""
+    try:
+        return max(0.0, seconds_of(str(timestamp)))
+    except (ValueError, OverflowError):
+        return 0.0
+
+
+def format_timestamp(time: datetime) -> str:
+    """Formats a time as in ``creationTimestamp``: in UTC and whole seconds. Such strings sort by time."""
+    return time.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+
+
+def format_micro_timestamp(seconds: float) -> str:
+    """Formats a Unix time as in the ``renewTime`` of a Lease, which must have exactly six decimals."""
+    return datetime.fromtimestamp(seconds, UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")

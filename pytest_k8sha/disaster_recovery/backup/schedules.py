@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from pytest_k8sha.clusters.kube import cron
-from pytest_k8sha.core.kubernetes.timestamps import hours
+from pytest_k8sha.core.durations import HOUR, format_hours
 
-LEAST_GRACE, MOST_GRACE = 3600.0, 12 * 3600.0
+LEAST_GRACE = HOUR
+MOST_GRACE = 12 * HOUR
 """Seconds that a backup may take to complete: half of the schedule's interval, within these limits."""
 
 
@@ -29,4 +30,4 @@ def allowed_age(schedule: str) -> float | None:
 def describe(last: str | None, source: str, schedule: str, limit: float) -> str:
     """Returns the message for an overdue backup. ``last`` is the timestamp of the last backup, if any."""
     state = f"its last successful backup is from {last}" if last else "it has no successful backup"
-    return f"{state}, but the schedule {schedule!r} of {source} should produce one within {hours(limit)}"
+    return f"{state}, but the schedule {schedule!r} of {source} should produce one within {format_hours(limit)}"

@@ -8,6 +8,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import Field, TypeAdapter, ValidatorFunctionWrapHandler, WrapValidator
 
+from pytest_k8sha.core.durations import HOUR
 from pytest_k8sha.core.plan_file import Seconds
 from pytest_k8sha.disaster_recovery.continuity import documents
 from pytest_k8sha.disaster_recovery.continuity.entries import (
@@ -27,7 +28,6 @@ KEYS = ("services", *SPELLINGS["services"])
 Strategy = Literal["backup-restore", "cold-standby", "warm-standby", "hot-standby"]
 _WORKLOADS = "its workloads and Services as NAMESPACE/NAME, or its outside hosts; default: those with its name"
 
-HOUR = 3600.0
 RTO_TIERS = (
     (HOUR, "under 1 h"),
     (4 * HOUR, "under 4 h"),

@@ -21,7 +21,7 @@ from pydantic import (
 )
 from pydantic_core import CoreSchema, InitErrorDetails, PydanticCustomError
 
-from pytest_k8sha.clusters.kube import units
+from pytest_k8sha.core import durations
 from pytest_k8sha.core.plan_file import Part, Seconds, parse_date
 from pytest_k8sha.core.plan_file import plain_text as plain_text
 from pytest_k8sha.core.yaml_io.models import errors_of
@@ -170,7 +170,7 @@ def duration_text(seconds: float) -> str:
     """Formats a duration as in a file, such as ``15m``."""
     if not seconds:
         return "0"
-    return units.in_one_unit(round(seconds * units.SECOND))
+    return durations.text_of(seconds)
 
 
 def without_unit(value: Any) -> bool:

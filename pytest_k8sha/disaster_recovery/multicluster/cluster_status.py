@@ -22,6 +22,7 @@ from pytest_k8sha.clusters.kube import kubeconfig
 from pytest_k8sha.clusters.kube.auth import credentials
 from pytest_k8sha.clusters.providers.base import Listener
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.durations import HOUR
 from pytest_k8sha.core.errors import ApiError, K8shaError, RequestError
 from pytest_k8sha.core.kubernetes import pod_resources
 from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
@@ -68,7 +69,7 @@ LEADERS = ("kube-controller-manager", "kube-scheduler")
 LEADERLESS = 30.0
 """Seconds without a renewal after which there is no leader: a Lease expires after 15 s, and is then taken over."""
 
-_MAX_HEARTBEAT_AGE = 3600.0
+_MAX_HEARTBEAT_AGE = HOUR
 """Seconds without a heartbeat after which a node's Ready condition is stale. This leaves room for clock skew."""
 
 KUBELET_SKEW = 3

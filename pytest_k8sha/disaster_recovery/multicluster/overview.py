@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.identity import duplicates as twins
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.durations import DAY, HOUR
 from pytest_k8sha.core.errors import K8shaError, UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import at_once
@@ -27,7 +28,7 @@ TIMEOUT = 10.0
 SLOW = 1.0
 """The API latency, in seconds, above which a warning is reported."""
 
-SOON = 14 * 24 * 3600.0
+SOON = 14 * DAY
 """Credentials that expire within this many seconds are reported."""
 
 IMBALANCE = 0.3
@@ -169,7 +170,7 @@ def _cluster_remarks(status: ClusterStatus, now: float) -> Iterator[Remark]:
         yield remark(f"uses a {status.credentials} that has expired", is_error=True)
     elif status.credentials_expiry is not None and status.credentials_expiry - now < SOON:
         yield remark(
-            f"uses a {status.credentials} that expires in {(status.credentials_expiry - now) / 3600:.1f} h"
+            f"uses a {status.credentials} that expires in {(status.credentials_expiry - now) / HOUR:.1f} h"
         )
 
     for name in status.pending_balancers:
@@ -179,7 +180,7 @@ def _cluster_remarks(status: ClusterStatus, now: float) -> Iterator[Remark]:
         yield remark("serves a certificate that has expired", is_error=True)
     elif status.certificate_expiry is not None and status.certificate_expiry - now < SOON:
         yield remark(
-            f"serves a certificate that expires in {(status.certificate_expiry - now) / 3600:.1f} h"
+            f"serves a certificate that expires in {(status.certificate_expiry - now) / HOUR:.1f} h"
         )
 
     for kubelet, number in status.unsupported_kubelets.items():

@@ -7,6 +7,8 @@ from collections.abc import Sequence
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.durations import DAY
+
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.multicluster.cluster_status import ClusterStatus
     from pytest_k8sha.disaster_recovery.multicluster.overview import Overview, Remark
@@ -145,7 +147,7 @@ def _credentials_cell(status: ClusterStatus, now: float) -> str:
     if status.credentials_expiry is None:
         return status.credentials_type
 
-    days = (status.credentials_expiry - now) / 86400
+    days = (status.credentials_expiry - now) / DAY
     if days <= 0:
         return f"{status.credentials_type}, expired"
     return f"{status.credentials_type}, {days:.0f} d"

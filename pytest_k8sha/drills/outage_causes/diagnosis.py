@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, K8shaError, TransportError
 from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.timestamps import format_timestamp
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.safety.secret_masks import Masks
 from pytest_k8sha.core.text import one_line
@@ -230,7 +231,7 @@ class _Search:
 
         self.searched.append(f"the Pending pods of {reader.cluster.name}")
         # In the format of creationTimestamp, so that the two can be compared as strings.
-        started = f"{self._context.recorder.result.started:%Y-%m-%dT%H:%M:%SZ}"
+        started = format_timestamp(self._context.recorder.result.started)
         recent = [
             pod for pod in pending["items"] if pod["metadata"]["creationTimestamp"] >= started
         ]

@@ -10,13 +10,13 @@ from pytest_k8sha.clusters.verbs import conditions
 from pytest_k8sha.clusters.verbs.references import ObjectName
 from pytest_k8sha.clusters.verbs.sources import package_format
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.durations import text_of
 from pytest_k8sha.core.errors import ProgramFailed, WaitTimeout
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.disaster_recovery.failover.mechanisms.base import SwitchRefused
 from pytest_k8sha.drills.context import Context, StepOutcome
 from pytest_k8sha.drills.spec import Condition, Location, Step
-from pytest_k8sha.faults.chaos.spec import text_of
 from pytest_k8sha.faults.probes.outage import Fault
 
 if TYPE_CHECKING:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.durations import text_of
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillFinding
 from pytest_k8sha.drills.checkpoint import Answer, Question
 from pytest_k8sha.drills.context import Context, StepOutcome
-from pytest_k8sha.faults.chaos.spec import text_of
 
 if TYPE_CHECKING:
     from datetime import datetime

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands
+from pytest_k8sha.core.durations import text_of
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.runtime.pytest_command import (
@@ -21,7 +22,6 @@ from pytest_k8sha.core.runtime.pytest_command import (
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.drills.context import Context, StepOutcome
-from pytest_k8sha.faults.chaos.spec import text_of
 from pytest_k8sha.rules.judge import Judge
 
 if TYPE_CHECKING:

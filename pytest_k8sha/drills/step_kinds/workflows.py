@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.verbs.references import ObjectName
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.durations import text_of
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.network.addresses import join_host_port
 from pytest_k8sha.drills.context import Context, StepOutcome
 from pytest_k8sha.drills.step_kinds.workflow_engines import WorkflowStatus, select
-from pytest_k8sha.faults.chaos.spec import text_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

@@ -12,10 +12,10 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube import units
 from pytest_k8sha.core import clock, durations
 from pytest_k8sha.core.durations import SECONDS
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.number_text import parse_number
 from pytest_k8sha.faults.chaos.engine import Observation
 from pytest_k8sha.faults.probes.sample import Outcome, Sample
 from pytest_k8sha.faults.probes.windows import quantile
@@ -166,7 +166,7 @@ def _check_stalled(probe: Probe, samples: list[Sample]) -> Observation | None:
 def _clause(part: str, condition: str) -> Clause:
     """Parses one clause. ``condition`` is the whole text, for the message of the `UsageError`."""
     match = _CLAUSE.fullmatch(part)
-    number = units.number(match["number"]) if match else None
+    number = parse_number(match["number"]) if match else None
     if match is None or number is None:
         remedy = (
             "write it as error_rate > 20%, error_rate > 0.2 over 10s, downtime > 5s, or p99 > 500ms"
@@ -197,7 +197,7 @@ def _clause(part: str, condition: str) -> Clause:
         raise UsageError(
             f"{metric} is a duration and needs a unit", value=condition, allowed=["ms", "s", "min"]
         )
-    if metric.startswith("p") and not 0 < (units.number(metric[1:]) or 0) < 100:
+    if metric.startswith("p") and not 0 < (parse_number(metric[1:]) or 0) < 100:
         raise UsageError("invalid percentile", value=metric, allowed=["p1 to p99.9"])
 
     return Clause(metric, number * scale, window, text)

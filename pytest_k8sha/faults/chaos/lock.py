@@ -10,7 +10,6 @@ from __future__ import annotations
 import threading
 from collections.abc import Mapping
 from contextlib import ExitStack, suppress
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
@@ -19,6 +18,7 @@ from filelock import FileLock, Timeout
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, K8shaError
 from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of
+from pytest_k8sha.core.kubernetes.timestamps import format_micro_timestamp
 from pytest_k8sha.core.model import LABEL_RUN
 from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.settings import Settings
@@ -130,7 +130,7 @@ class ClusterLock:
         while not self._released.wait(pause):
             pause = interval
             # The server's time at the acquisition, plus what has elapsed here since.
-            renewed = _stamp(self._acquired_at + self._since.spent)
+            renewed = format_micro_timestamp(self._acquired_at + self._since.spent)
             body = {"metadata": {"uid": self._uid}, "spec": {"renewTime": renewed}}
             try:
                 self._cluster.client.request("PATCH", path, body=body, timeout=_RENEW_TIMEOUT)
@@ -141,7 +141,7 @@ class ClusterLock:
                 pause = min(interval, _RETRY_INTERVAL)
 
     def _lease(self, now: float) -> dict[str, Any]:
-        stamp = _stamp(now)
+        stamp = format_micro_timestamp(now)
         return {
             "metadata": {"name": NAME, "annotations": {"k8sha.dev/experiment": self._experiment}},
             "spec": {
@@ -188,7 +188,3 @@ def has_expired(lease: Mapping[str, Any], now: float) -> bool:
 
     duration = int((lease.get("spec") or {}).get("leaseDurationSeconds") or 0)
     return seconds > duration
-
-
-def _stamp(now: float) -> str:
-    return datetime.fromtimestamp(now, UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")

@@ -20,9 +20,11 @@ from pydantic import (
     model_validator,
 )
 
-from pytest_k8sha.clusters.kube import units
 from pytest_k8sha.core import durations
+from pytest_k8sha.core.durations import text_of
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.kubernetes import go_durations
+from pytest_k8sha.core.number_text import parse_number
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.faults.calls.fault import NAME, TARGET, CallFault, Dependency
 from pytest_k8sha.faults.probes.steady_query import SteadyQuery
@@ -49,11 +51,13 @@ def _seconds(value: Any) -> Any:
     if isinstance(value, (bool, int, float)):
         raise ValueError(f"{value!r} has no unit; write {value}s or {value}m")  # noqa: TRY004 - pydantic requires ValueError
     if isinstance(value, str):
-        nanoseconds = units.duration(value)  # Go syntax, as in a manifest: ".5s", "0"
+        nanoseconds = go_durations.parse(value)  # Go syntax, as in a manifest: ".5s", "0"
         if nanoseconds is not None and nanoseconds < 0:
             raise ValueError(f"{value!r} is negative")
 
-        seconds = durations.seconds(value) if nanoseconds is None else nanoseconds / units.SECOND
+        seconds = (
+            durations.seconds(value) if nanoseconds is None else nanoseconds / go_durations.SECOND
+        )
         if seconds is None and value.strip().replace(".", "", 1).isdigit():
             raise ValueError(f"{value!r} has no unit; write {value.strip()}s or {value.strip()}m")
         if seconds is None:
@@ -66,15 +70,10 @@ def _percent(value: Any) -> Any:
     if (
         isinstance(value, str)
         and value.endswith("%")
-        and (number := units.number(value[:-1])) is not None
+        and (number := parse_number(value[:-1])) is not None
     ):
         return number
     raise ValueError(f"{value!r} is not a percentage; write it as 34%")
-
-
-def text_of(seconds: float) -> str:
-    """Formats a duration as it is written in a file."""
-    return units.in_one_unit(round(seconds * units.SECOND))
 
 
 Seconds = Annotated[
@@ -357,7 +356,7 @@ class Spec(_Model):
         if not duration:
             return data
 
-        return {**data, "hold": units.in_one_unit(duration)}
+        return {**data, "hold": go_durations.in_one_unit(duration)}
 
     @model_validator(mode="after")
     def _validate_action(self) -> Spec:
@@ -517,7 +516,7 @@ def _fault_duration(manifest: dict[str, Any]) -> int | None:
     if not isinstance(text, str):
         return None
 
-    return max(0, units.duration(text) or 0)
+    return max(0, go_durations.parse(text) or 0)
 
 
 def experiment_spec(name: str, action: str, **spec: Any) -> ExperimentSpec:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.durations import HOUR
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.patches import merge
@@ -39,7 +40,7 @@ ROUNDS = 3
 """Consecutive observations that show that a configuration is in effect."""
 BATCH = 20
 INTERVAL = 0.5
-LIFETIME = 3600
+LIFETIME = HOUR
 """Seconds after which the kubelet ends the pods of a killed run."""
 
 

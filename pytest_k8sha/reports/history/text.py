@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.reports.labels import listed, plural
 from pytest_k8sha.reports.ownership.owners import UNKNOWN
 
@@ -124,4 +125,4 @@ def duration(case: Case) -> str:
     """Returns how long a closed problem was open."""
     if not case.dated or case.closed is None:
         return "start unknown"
-    return days((case.closed - case.since).total_seconds() / 86400)
+    return days((case.closed - case.since).total_seconds() / DAY)

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.durations import HOUR
 from pytest_k8sha.rules import permissions
 
 if TYPE_CHECKING:
@@ -14,7 +15,7 @@ if TYPE_CHECKING:
 FLEET = "fleet.yaml"
 TENANTS = "tenants.yaml"
 USER = 65532
-DEADLINE = 6 * 3600
+DEADLINE = 6 * HOUR
 """Seconds after which Kubernetes terminates a Job, so that a hung Job does not block the next run."""
 _SCRATCH = "/tmp"  # noqa: S108 - an emptyDir of the pod
 
@@ -79,7 +80,7 @@ class Installation:
             "timeZone": self.time_zone,
             "concurrencyPolicy": "Forbid",
         }
-        history = {"startingDeadlineSeconds": 3600, "failedJobsHistoryLimit": 3}
+        history = {"startingDeadlineSeconds": HOUR, "failedJobsHistoryLimit": 3}
         yield self._object(
             "batch/v1",
             "CronJob",

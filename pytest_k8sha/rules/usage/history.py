@@ -12,6 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.rules.usage import trend
 from pytest_k8sha.rules.usage.trend import Point
 
@@ -21,7 +22,6 @@ if TYPE_CHECKING:
 
 TABLE = "usage figures"
 DAYS_LEFT = "days until full"
-DAY = 86400
 
 WARNING_DAYS = 14
 """What will be full within this time is reported, also below its threshold."""

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import (
@@ -21,7 +21,7 @@ def newest(objects: list[Object]) -> Object:
 
 def age(moment: str) -> float:
     """The seconds since a timestamp of the API."""
-    return clock.epoch() - datetime.fromisoformat(moment).timestamp()
+    return clock.epoch() - seconds_of(moment)
 
 
 def subject(obj: Mapping[str, Any]) -> str:

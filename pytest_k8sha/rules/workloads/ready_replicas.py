@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from datetime import datetime
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import WaitTimeout
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.timestamps import parse_timestamp
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
@@ -28,7 +28,7 @@ def ready_replicas(cluster: Cluster, deployment: Object) -> int:
     metadata = deployment["metadata"]
     desired = deployment["spec"].get("replicas", 1)
     ready: int = value_at(deployment, "status.readyReplicas") or 0
-    age = (clock.wall() - datetime.fromisoformat(metadata["creationTimestamp"])).total_seconds()
+    age = (clock.wall() - parse_timestamp(metadata["creationTimestamp"])).total_seconds()
 
     def is_ready() -> bool:
         nonlocal ready

@@ -19,9 +19,10 @@ from pytest_k8sha.clusters.providers.twin.resources import (
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, RequestError, UsageError
 from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.rules.workloads import inventory
 from pytest_k8sha.rules.workloads.cluster_nodes.new_nodes import NewNodes
-from pytest_k8sha.rules.workloads.health.state import ClusterState, moment_of
+from pytest_k8sha.rules.workloads.health.state import ClusterState
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -159,7 +160,7 @@ def _add_source(state: ClusterState, kinds: list[Kind]) -> None:
     if not facts:
         return
 
-    state.copied_at = moment_of(facts["taken"])
+    state.copied_at = seconds_or_zero(facts["taken"])
     state.unread |= dict.fromkeys(facts["unread"], "they were not copied")
 
     # An empty list would mean that the source has no such objects.

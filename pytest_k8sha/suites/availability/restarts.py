@@ -10,7 +10,6 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Callable, Collection, Iterable
-from datetime import datetime
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -19,6 +18,7 @@ from pytest_k8sha.clusters.kube.listing.data_keys import list_keys
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.kubernetes.versions import server_minor
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.rules import permissions
@@ -69,7 +69,7 @@ class Restarts:
         """The time that the objects show: now, or when a copy's source was read."""
         source = _source_of_copy(self.cluster)
         if source:
-            return datetime.fromisoformat(source.taken).timestamp()
+            return seconds_of(source.taken)
         return clock.epoch()
 
     def apply(self, judge: Judge, rule: Callable[[NextPod], Iterable[Finding]]) -> None:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.identity import ClusterSubject
 from pytest_k8sha.clusters.identity import duplicates as find_duplicates
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.durations import HOUR
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef
@@ -226,7 +227,7 @@ def lasting(judge: Judge, fleet_state: Overview) -> None:
             )
         else:
             left = status.credentials_expiry - now
-            summary = f"the {status.credentials} expires in {left / 3600:.1f} h, {SOON / 3600:.0f} h are required"
+            summary = f"the {status.credentials} expires in {left / HOUR:.1f} h, {SOON / HOUR:.0f} h are required"
             judge.that(left >= SOON, _subject(status), seen=summary, code="credentials-expire")
 
 
@@ -257,7 +258,7 @@ def certified(judge: Judge, fleet_state: Overview) -> None:
 
         left = expires_at - now
         summary = (
-            f"its certificate expires in {left / 3600:.1f} h, {SOON / 3600:.0f} h are required"
+            f"its certificate expires in {left / HOUR:.1f} h, {SOON / HOUR:.0f} h are required"
         )
         judge.that(left >= SOON, _subject(status), seen=summary, code="certificate-expires")
 

@@ -6,11 +6,12 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
+from pytest_k8sha.core.durations import format_hours
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.core.kubernetes.conditions import finished_condition
 from pytest_k8sha.core.kubernetes.owners import is_owned_by
-from pytest_k8sha.core.kubernetes.timestamps import hours, seconds_of
+from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.disaster_recovery.backup.coverage.cronjobs import DELETES, NAMED, RESTORES
@@ -166,7 +167,7 @@ def report(
     if due > success and not status.get("active"):
         judge.failed(
             subject,
-            seen=f"its run {hours(now - seconds_of(due))} ago did not succeed, and its job is gone",
+            seen=f"its run {format_hours(now - seconds_of(due))} ago did not succeed, and its job is gone",
             remedy="keep failed jobs (failedJobsHistoryLimit, ttlSecondsAfterFinished), and read the log of the next",
             code="last-job-failed",
         )
@@ -194,7 +195,8 @@ def _judge_age(
     if success and age < -MIN_SCHEDULE_INTERVAL:
         judge.failed(
             subject,
-            seen=f"its last success is {hours(-age)} in the future: a clock was wrong, which hides later failures",
+            seen=f"its last success is {format_hours(-age)} in the future: "
+            "a clock was wrong, which hides later failures",
             remedy="synchronize the clocks with NTP, and recreate the CronJob, which keeps the wrong time",
             code="timestamp-in-future",
         )
@@ -205,15 +207,17 @@ def _judge_age(
         last_event = "it last succeeded" if success else "it never succeeded, and was created"
         judge.failed(
             subject,
-            seen=f"{last_event} {hours(age)} ago",
-            rule=f"a backup is no older than {hours(plan.max_age)}",
+            seen=f"{last_event} {format_hours(age)} ago",
+            rule=f"a backup is no older than {format_hours(plan.max_age)}",
             remedy="find out why no job was started: the schedule, a job that never ends, a quota",
             code="backup-too-old" if success else "never-succeeded",
         )
     elif success:
-        judge.passed(subject, f"it last succeeded {hours(age)} ago")
+        judge.passed(subject, f"it last succeeded {format_hours(age)} ago")
     else:
-        judge.inconclusive(subject, f"it was created {hours(age)} ago, and has not been due yet")
+        judge.inconclusive(
+            subject, f"it was created {format_hours(age)} ago, and has not been due yet"
+        )
 
 
 def _resume_fix(cronjob: Object) -> Fix:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.dependencies.declared import declared_map
 from pytest_k8sha.clusters.dependencies.graph import DependencyMap
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef, Verdict
@@ -33,7 +34,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
 
 
-_DAY = 86400
 _MAX_MEASUREMENT_DAYS = 365
 """An older measurement no longer shows how the services recover. This allows for a yearly drill."""
 
@@ -271,7 +271,7 @@ def _report_if_outdated(
 ) -> None:
     """Makes the check inconclusive if even the newest measurement is too old."""
     newest = max(recovery.at for recovery in measured)
-    days = round((clock.epoch() - newest) / _DAY)
+    days = round((clock.epoch() - newest) / DAY)
     if days > _MAX_MEASUREMENT_DAYS:
         reason = (
             f"the last measurement is {days} days old, and {_MAX_MEASUREMENT_DAYS} are allowed; "

@@ -10,11 +10,11 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.durations import HOUR, format_hours
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.kubernetes.conditions import finished_condition
 from pytest_k8sha.core.kubernetes.objects import labels_of
-from pytest_k8sha.core.kubernetes.timestamps import hours
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.reason_code import MissingPrerequisite, ReasonCode
 from pytest_k8sha.core.wait import eventually
@@ -45,7 +45,7 @@ EMPTY_GZIP_BYTES = 64
 MAX_PARALLEL = 3
 """The number of applications that are tested concurrently."""
 
-JOB_TTL = 3600
+JOB_TTL = HOUR
 """Seconds after which the cluster deletes a finished job (``ttlSecondsAfterFinished``)."""
 
 
@@ -186,7 +186,9 @@ def check_newest_dump(judge: Judge, plan: ApplicationPlan, latest: Latest) -> No
         )
         return
 
-    age = Judge(rule=f"the newest dump is no older than {hours(plan.max_age)}", remedy=judge.remedy)
+    age = Judge(
+        rule=f"the newest dump is no older than {format_hours(plan.max_age)}", remedy=judge.remedy
+    )
     written, now = (Interval(time, time + 1) for time in (latest.written, latest.now))
     remedy = "find out why the job writes no new file to its claim"
     check_age(
@@ -195,7 +197,7 @@ def check_newest_dump(judge: Judge, plan: ApplicationPlan, latest: Latest) -> No
     age_problems = [finding for finding in age.findings if finding.verdict is not Verdict.PASSED]
     judge.findings += age_problems
     if not age_problems:
-        dump_age = hours(latest.now - latest.written)
+        dump_age = format_hours(latest.now - latest.written)
         description = (
             f"the newest file {path} of its claim has {latest.size} bytes, and is {dump_age} old"
         )

@@ -7,10 +7,10 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.durations import format_hours
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, TransportError
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.kubernetes.objects import name_of
-from pytest_k8sha.core.kubernetes.timestamps import hours
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.reason_code import MissingPrerequisite, ReasonCode
 from pytest_k8sha.core.text import listed
@@ -213,7 +213,7 @@ class _DumpRestore:
             "application": str(self.plan),
             "dump": str(self.dump),
             "bytes": self.dump.size,
-            "age": hours(age),
+            "age": format_hours(age),
             "restore time": restore_time,
             "steps": ", ".join(steps),
             "verdict": str(self.judge.conclude()[0]),

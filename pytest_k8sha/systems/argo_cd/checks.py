@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
 from pytest_k8sha.extension import Cause, Problem, check, owner_of, value_at
 from pytest_k8sha.suites.failover.federation_objects import (
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
 
 REQUIRES = [f"kind:applicationsets.{GROUP}"]
 
-MAX_STATUS_AGE = 2 * 86400
+MAX_STATUS_AGE = 2 * DAY
 """Seconds. Argo CD compares every two minutes by default, but an installation with Git webhooks may do so rarely."""
 
 _GENERATE_ON_DEMAND = {"pullRequest", "scmProvider", "plugin", "matrix", "merge"}

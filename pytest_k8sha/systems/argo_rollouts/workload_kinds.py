@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from pytest_k8sha.core import commands
+from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.extension import Finding, Object, WorkloadKind, WorkloadOperator, value_at
 from pytest_k8sha.rules.workloads.objects import age
 from pytest_k8sha.rules.workloads.workload import Workload
@@ -14,7 +15,7 @@ KIND = "Rollout"
 HASH = "rollouts-pod-template-hash"
 """The label of a revision's pods, which the controller also adds to the selectors of the Rollout's Services."""
 
-LONG_PAUSE = 24 * 3600.0
+LONG_PAUSE = DAY
 """Seconds for which an Argo Rollout may wait at a step."""
 
 

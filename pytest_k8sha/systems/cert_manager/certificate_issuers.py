@@ -3,6 +3,7 @@
 from dataclasses import replace
 from datetime import datetime, timedelta
 
+from pytest_k8sha.core.kubernetes.timestamps import parse_timestamp
 from pytest_k8sha.extension import Object, condition, redact_text, value_at
 from pytest_k8sha.faults.probes.clients.tls_handshake import Certificate
 from pytest_k8sha.suites.availability.control_plane.certificates import lasting
@@ -44,14 +45,14 @@ class CertManager:
             due and _is_latest(resource, certificate) and lasting(certificate, now, timedelta(0))[0]
         ):
             return False
-        return now < datetime.fromisoformat(due) + ISSUING
+        return now < parse_timestamp(due) + ISSUING
 
     def problem(self, resource: Object, now: datetime) -> IssuerProblem | None:
         """Returns why a Certificate is not ready; None if it is."""
         ready = condition(resource, "Ready")
         if ready.get("status") == "True":
             return None
-        since = datetime.fromisoformat(
+        since = parse_timestamp(
             ready.get("lastTransitionTime") or resource["metadata"]["creationTimestamp"]
         )
         return IssuerProblem(
@@ -64,7 +65,7 @@ def _is_latest(resource: Object, certificate: Certificate) -> bool:
     ends = value_at(resource, "status.notAfter")
     if not ends:
         return False
-    return datetime.fromisoformat(ends) == certificate.ends
+    return parse_timestamp(ends) == certificate.ends
 
 
 CERTIFICATE_ISSUERS: list[CertificateIssuer] = [CertManager()]

@@ -8,15 +8,17 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
-from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.kubernetes.pod_status import container_states
+from pytest_k8sha.core.kubernetes.timestamps import parse_timestamp
 from pytest_k8sha.extension import ApiError, NotEvaluated
 from pytest_k8sha.faults.probes.cluster_health.control_plane import age, server_time
 from pytest_k8sha.systems.chaos_mesh import install
 
 if TYPE_CHECKING:
+    from datetime import datetime
+
     from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.extension import Cluster
 
@@ -48,7 +50,7 @@ def leading_since(cluster: Cluster) -> datetime | None:
             return max(_starts(install.controllers(cluster, installation.namespace)), default=None)
         lease = _leases(cluster).find(LEASE, installation.namespace) or {}
         acquired = (lease.get("spec") or {}).get("acquireTime")
-        return datetime.fromisoformat(acquired) if acquired else None
+        return parse_timestamp(acquired) if acquired else None
     return None
 
 
@@ -56,7 +58,7 @@ def _starts(pods: Iterable[Mapping[str, Any]]) -> Iterator[datetime]:
     """Yields the start time of each running container."""
     for pod in pods:
         yield from (
-            datetime.fromisoformat(state["startedAt"])
+            parse_timestamp(state["startedAt"])
             for state in container_states(pod, "running")
             if state
         )
@@ -73,7 +75,7 @@ def has_ended(lease: Mapping[str, Any], pods: Iterable[Mapping[str, Any]]) -> bo
     if not host or not spec.get("renewTime"):
         return False
 
-    renewed = datetime.fromisoformat(spec["renewTime"])
+    renewed = parse_timestamp(spec["renewTime"])
     for pod in pods:
         hostname = str(pod["spec"].get("hostname") or pod["metadata"]["name"])[:63]
         may_hold = (

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube import units
+from pytest_k8sha.core.kubernetes import go_durations
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import (
     Part,
     parts,
@@ -52,7 +52,7 @@ def _workflow_duration(spec: Object) -> int | None:
 
 
 def _nanoseconds(text: object) -> int | None:
-    return units.duration(text) if isinstance(text, str) else None
+    return go_durations.parse(text) if isinstance(text, str) else None
 
 
 def _walk(

@@ -6,8 +6,7 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube import units
-from pytest_k8sha.core.kubernetes import pod_resources
+from pytest_k8sha.core.kubernetes import go_durations, pod_resources
 from pytest_k8sha.extension import Inconclusive, is_ready, labels_of, selects
 from pytest_k8sha.faults.chaos.effects import connectivity
 from pytest_k8sha.faults.chaos.effects.before_after import Command, Commands, Proxied, port_of
@@ -21,6 +20,7 @@ from pytest_k8sha.faults.chaos.effects.meters import (
     Usage,
     name_of,
 )
+from pytest_k8sha.systems.chaos_mesh import value_formats
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Object
@@ -206,7 +206,7 @@ def _stress(cluster: Cluster, spec: Object, pods: Sequence[Object]) -> Meter | N
 def _size(text: str, containers: list[Object]) -> float:
     """Returns the minimum extra memory of a pod in bytes, or 0 if unknown. A percentage refers to the container's
     limit. Without a limit it refers to the node's memory, which is not known here."""
-    share = units.percent_of_memory(text)
+    share = value_formats.percent_of_memory(text)
     if share is None:
         return _bytes(text)
 
@@ -227,7 +227,7 @@ def _containers(spec: Object, pod: Object) -> list[Object]:
 
 
 def _seconds(text: str) -> float:
-    return (units.duration(str(text)) or 0) / units.SECOND
+    return (go_durations.parse(str(text)) or 0) / go_durations.SECOND
 
 
 def _bytes(text: str) -> int:

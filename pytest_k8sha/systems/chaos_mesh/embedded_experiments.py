@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Any
 
-from pytest_k8sha.clusters.kube import units
+from pytest_k8sha.core.number_text import parse_number
 from pytest_k8sha.systems.chaos_mesh.lint.rule_context import BLOCKS, ONE_SHOT
 
 API_VERSION = "chaos-mesh.org/v1alpha1"
@@ -89,7 +89,7 @@ class Part:
         block = self.spec.get("loss")
         if self.action not in {"loss", "netem"} or not isinstance(block, dict):
             return False
-        lost_percent = units.number(str(block.get("loss"))) or 0.0
+        lost_percent = parse_number(str(block.get("loss"))) or 0.0
         return lost_percent >= 100
 
     @property

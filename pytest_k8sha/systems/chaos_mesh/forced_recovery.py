@@ -20,12 +20,12 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
-from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.cleanup.undo_names import MESH
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.kubernetes.timestamps import parse_timestamp
 from pytest_k8sha.core.wait import await_no_problem, wait_at_most
 from pytest_k8sha.extension import ApiError, NotEvaluated, WaitTimeout, eventually, is_being_deleted
 from pytest_k8sha.faults.chaos.terms import TOUCHED
@@ -42,6 +42,8 @@ from pytest_k8sha.systems.chaos_mesh.recovery_steps import (
 from pytest_k8sha.systems.chaos_mesh.status import Status
 
 if TYPE_CHECKING:
+    from datetime import datetime
+
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.extension import Cluster
@@ -146,7 +148,7 @@ class ForcedRecovery:
         since = self.leads()
         if since is None:
             return ()
-        if datetime.fromisoformat(self._seen["metadata"]["creationTimestamp"]) >= since:
+        if parse_timestamp(self._seen["metadata"]["creationTimestamp"]) >= since:
             return ()  # the current controller has handled it from the start
         unrecorded = Status.of(self._seen).unwritten(self.pods, since)
         return tuple(pod for pod in unrecorded if pod not in self._unrecovered_pods)

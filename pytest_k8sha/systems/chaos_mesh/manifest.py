@@ -5,12 +5,13 @@ from __future__ import annotations
 import copy
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube import cron, units
+from pytest_k8sha.clusters.kube import cron
+from pytest_k8sha.core.durations import text_of
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes import go_durations
 from pytest_k8sha.extension import UsageError
-from pytest_k8sha.faults.chaos.spec import ExperimentSpec, Measure, text_of
 from pytest_k8sha.systems.chaos_mesh.duration import fault_duration
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import (
     API_VERSION,
@@ -21,6 +22,9 @@ from pytest_k8sha.systems.chaos_mesh.embedded_experiments import (
     started_object,
     templates,
 )
+
+if TYPE_CHECKING:
+    from pytest_k8sha.faults.chaos.spec import ExperimentSpec, Measure
 
 HOSTS = {"Schedule", "Workflow"}
 ONLY = "schedule"
@@ -121,9 +125,10 @@ class MeshObject:
         """
         spec = self.order.spec
         length = fault_duration(self.object) if self.kind == "Workflow" else None
-        if length is not None and length / units.SECOND < spec.hold:
+        if length is not None and length / go_durations.SECOND < spec.hold:
             raise UsageError(
-                f"{self.order.name}: its Workflow would end its faults {text_of(length / units.SECOND)} after the last "
+                f"{self.order.name}: its Workflow would end its faults "
+                f"{text_of(length / go_durations.SECOND)} after the last "
                 f"has started, but the hold time is {text_of(spec.hold)}",
                 remedy="give its templates longer deadlines",
             )
@@ -142,14 +147,14 @@ class MeshObject:
             if text is None:
                 continue
 
-            length = units.duration(str(text))
+            length = go_durations.parse(str(text))
             if length is None or length <= 0:
                 problem = (
                     f"{self.order.name}: the duration is invalid, so the fault would never end"
                 )
                 raise UsageError(problem, value=text, remedy="write 90s")
 
-            if not part.host and length / units.SECOND < spec.hold:
+            if not part.host and length / go_durations.SECOND < spec.hold:
                 raise UsageError(
                     f"{self.order.name}: Chaos Mesh would end the fault before the hold of {spec.hold:g} s is over",
                     value=text,
@@ -160,8 +165,8 @@ class MeshObject:
         min_seconds = max(1, round(self.order.longest_hold + spec.prove_within + MARGIN))
         min_duration = f"{min_seconds}s"
         for part in parts(changed):
-            duration = units.duration(str(part.spec.get("duration"))) or 0
-            if not part.host and not part.one_shot and duration < min_seconds * units.SECOND:
+            duration = go_durations.parse(str(part.spec.get("duration"))) or 0
+            if not part.host and not part.one_shot and duration < min_seconds * go_durations.SECOND:
                 part.spec["duration"] = min_duration
 
         if self.kind == "Schedule":
@@ -205,7 +210,7 @@ def _object_to_run(
         return manifest, ""
 
     try:
-        interval = cron.parse(text).interval / units.SECOND
+        interval = cron.parse(text).interval / go_durations.SECOND
     except cron.CronError as error:
         raise UsageError(
             f"{experiment.name}: cannot parse its schedule: {error}", value=text

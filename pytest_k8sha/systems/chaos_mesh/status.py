@@ -11,6 +11,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
 
+from pytest_k8sha.core.kubernetes.timestamps import parse_timestamp
+
 INJECTED = "Injected"
 NOT_INJECTED = "Not Injected"
 RUN = "Run"
@@ -117,7 +119,7 @@ class Status:
         injected = {
             r.pod
             for r in self.records
-            if r.applied and datetime.fromisoformat(r.applied) + second <= since
+            if r.applied and parse_timestamp(r.applied) + second <= since
         }
         return tuple(sorted({*pods, *self.pods} - injected))
 

@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
+from pytest_k8sha.core.kubernetes.timestamps import parse_timestamp
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.extension import Object, Problem, Scope, labels_of, name_of, redact_text, value_at
 from pytest_k8sha.systems.cilium import policy_rules, settings
@@ -21,7 +22,7 @@ def _key(obj: Object) -> str:
 
 def _is_settled(obj: Object, now: datetime) -> bool:
     """Returns whether an object is old enough to have started."""
-    return now - datetime.fromisoformat(obj["metadata"]["creationTimestamp"]) > GRACE
+    return now - parse_timestamp(obj["metadata"]["creationTimestamp"]) > GRACE
 
 
 def is_agent(pod: Object) -> bool:

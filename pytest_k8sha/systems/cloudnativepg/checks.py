@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
+from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.disaster_recovery.backup.schedules import allowed_age, describe
 from pytest_k8sha.extension import (
     ApiError,
@@ -38,7 +39,7 @@ FAILED_PHASES = ("failed", "walArchivingFailing", "invalid backup definition")
 HIBERNATION = "cnpg.io/hibernation"
 DEFAULT_METHOD = "barmanObjectStore"
 
-MAX_UNSCHEDULED_AGE = 8 * 86400.0
+MAX_UNSCHEDULED_AGE = 8 * DAY
 """The allowed age of the last backup, in seconds, if something other than a ScheduledBackup creates the Backups."""
 
 RULE = "WAL archiving works, and base backups succeed on schedule"

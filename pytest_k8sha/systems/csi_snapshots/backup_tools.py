@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.disaster_recovery.backup.coverage.recency import recency
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
@@ -21,8 +22,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
     from pytest_k8sha.extension import Object
 
-_DAY = 86400.0
-
 
 def _coverage(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Coverage]:
     snapshots = objects.list("snapshot.storage.k8s.io", "VolumeSnapshot")
@@ -35,13 +34,13 @@ def _coverage(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Cove
             continue
 
         # One snapshot, or several in a row, may have been taken by hand.
-        if len(ages) < 3 or ages[-1] - ages[0] <= _DAY:
+        if len(ages) < 3 or ages[-1] - ages[0] <= DAY:
             reason = "it has a recent VolumeSnapshot, which may have been taken by hand"
             yield Coverage(claim, State.UNKNOWN, reason)
             continue
 
         # Older snapshots may have been thinned out, so only the newest ones show the interval.
-        interval = max(_DAY, *(older - newer for newer, older in pairwise(ages[:3])))
+        interval = max(DAY, *(older - newer for newer, older in pairwise(ages[:3])))
         schedule = f"@every {interval:.0f}s"
         result = recency(objects, schedule, last_success=max(own_times), since=min(own_times))
 

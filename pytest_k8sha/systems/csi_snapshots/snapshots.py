@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.durations import HOUR, format_hours
 from pytest_k8sha.core.finding import Subject
-from pytest_k8sha.core.kubernetes.timestamps import hours, seconds_of
+from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.disaster_recovery.backup.plan import Plan, VolumePlan, aged
 from pytest_k8sha.extension import (
     Cause,
@@ -26,7 +27,7 @@ if TYPE_CHECKING:
 
 API = "snapshot.storage.k8s.io/v1"
 DEFAULT_CLASS = "snapshot.storage.kubernetes.io/is-default-class"
-READY_TIMEOUT = 3600.0
+READY_TIMEOUT = HOUR
 """Seconds after which a snapshot that is not ready counts as failed. Large snapshots take a while to upload."""
 
 
@@ -117,7 +118,7 @@ def snapshots(
             summary
             or f"{len(snapshots_by_claim[namespace, claim])} snapshots, the newest recent enough"
         )
-        rule = f"{plan.keep} snapshots can be used, the newest no older than {hours(plan.max_age)}"
+        rule = f"{plan.keep} snapshots can be used, the newest no older than {format_hours(plan.max_age)}"
         codes = ",".join(sorted({code for code, _ in problems}))
         judge.that(not problems, subject, seen=summary, rule=rule, code=f"volume-snapshots:{codes}")
 
@@ -156,7 +157,10 @@ def _snapshot_problems(
         age = now - seconds_of(snapshot["metadata"]["creationTimestamp"])
         error = redact_text((status.get("error") or {}).get("message"))
         if not status.get("readyToUse") and (error or age > READY_TIMEOUT):
-            message = f"snapshot {name} cannot be used {hours(age)} after it was created: {error or 'no reason given'}"
+            message = (
+                f"snapshot {name} cannot be used {format_hours(age)} after it was created: "
+                f"{error or 'no reason given'}"
+            )
             problems.append(("not-ready", message))
 
     if len(usable) < plan.keep:
@@ -166,10 +170,13 @@ def _snapshot_problems(
         age = now - creation_time(newest)
         name = newest["metadata"]["name"]
         if age < -1:  # both times are in whole seconds
-            message = f"its newest snapshot {name} is {hours(-age)} in the future: a clock or its timestamp is wrong"
+            message = (
+                f"its newest snapshot {name} is {format_hours(-age)} in the future: "
+                "a clock or its timestamp is wrong"
+            )
             problems.append(("in-future", message))
         elif age > plan.max_age:
-            problems.append(("too-old", f"its newest snapshot {name} is {hours(age)} old"))
+            problems.append(("too-old", f"its newest snapshot {name} is {format_hours(age)} old"))
 
     # The class is that of the newest snapshot, whether it is usable or not.
     class_name = max(claim_snapshots, key=creation_time)["spec"].get("volumeSnapshotClassName")

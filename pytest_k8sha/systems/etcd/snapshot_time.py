@@ -9,10 +9,10 @@ import json
 import re
 from collections.abc import Mapping
 from contextlib import suppress
-from datetime import datetime
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import protobuf
+from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.extension import Inconclusive
 from pytest_k8sha.faults.probes.interval import Interval
 
@@ -92,7 +92,7 @@ def _renew_time(value: bytes) -> float | None:
     """Returns the ``renewTime`` of a stored Lease, or None if it is missing or unreadable."""
     with suppress(ValueError, KeyError, TypeError, IndexError):
         if not value.startswith(protobuf.MAGIC):
-            return datetime.fromisoformat(json.loads(value)["spec"]["renewTime"]).timestamp()
+            return seconds_of(json.loads(value)["spec"]["renewTime"])
         seconds, nanos = (
             protobuf.integer(value, _SPEC, _RENEW_TIME, field) for field in (_SECONDS, _NANOS)
         )

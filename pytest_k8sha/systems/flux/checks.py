@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.durations import seconds
+from pytest_k8sha.core.durations import HOUR, seconds
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
 from pytest_k8sha.extension import Cause, Problem, check, condition, value_at
 from pytest_k8sha.suites.failover.federation_objects import (
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 REQUIRES = [f"kind:kustomizations.{KUSTOMIZE}"]
 
-MAX_DELAY = 3600
+MAX_DELAY = HOUR
 """Seconds that a reconciliation may wait for a worker and for its health checks."""
 
 

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from datetime import datetime
 from typing import Any
 
 from pytest_k8sha.core import commands
+from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.extension import Finding, Object, condition, is_being_deleted
 
 LAUNCHED = "Launched"
@@ -58,5 +58,4 @@ def _stuck(claims: Sequence[Object], now: float) -> Iterator[tuple[Object, Mappi
 
 
 def _since(state: Mapping[str, Any]) -> float:
-    moment = state.get("lastTransitionTime")
-    return datetime.fromisoformat(moment).timestamp() if moment else 0
+    return seconds_or_zero(state.get("lastTransitionTime"))

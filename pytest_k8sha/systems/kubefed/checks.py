@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.durations import HOUR
 from pytest_k8sha.core.kubernetes.conditions import is_condition_true
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
 from pytest_k8sha.extension import Cause, Problem, check, condition, value_at
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
 CORE = "core.kubefed.io"
 REQUIRES = [f"kind:kubefedclusters.{CORE}"]
 
-MAX_PROBE_AGE = 3600
+MAX_PROBE_AGE = HOUR
 """Seconds. By default, KubeFed probes each member every 10 s."""
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.units import duration
+from pytest_k8sha.core.kubernetes import go_durations
 from pytest_k8sha.extension import FieldPath, Rule, annotations_of, labels_of, lint_rule, value_at
 from pytest_k8sha.systems.linkerd.mistakes import REJECTED
 
@@ -65,7 +65,7 @@ def link_mistakes(link: Object, _: Scope) -> Iterator[Finding]:
             yield NOT_MIRRORED.failed(f"missing:{field}", at(field), f"it has no {field}", GENERATE)
 
     period = value_at(spec, "probeSpec.period")
-    if period and duration(str(period)) is None:
+    if period and go_durations.parse(str(period)) is None:
         message = "probeSpec.period is not a duration, so the gateway is never probed"
         yield NOT_MIRRORED.failed(
             "invalid-period", at("probeSpec.period"), message, "write a duration such as 3s"

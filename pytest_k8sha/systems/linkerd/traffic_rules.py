@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from pytest_k8sha.clusters.kube.units import duration
+from pytest_k8sha.core.kubernetes import go_durations
 from pytest_k8sha.extension import (
     FieldPath,
     Finding,
@@ -133,7 +133,7 @@ def _profile_mistakes(profile: Object, scope: Scope) -> Iterator[Finding]:
         *durations,
         (at / "retryBudget" / "ttl", value_at(spec, "retryBudget.ttl")),
     ):
-        if text and duration(str(text)) is None:
+        if text and go_durations.parse(str(text)) is None:
             message = f"{redact_text(text, 'value')} is not a duration"
             yield REJECTED.failed("invalid-duration", location, message, "add a unit, as in 300ms")
 

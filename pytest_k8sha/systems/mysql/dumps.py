@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.durations import HOUR
 from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import (
     DumpScripts,
     Table,
@@ -23,7 +24,7 @@ from pytest_k8sha.systems.mysql.client import BATCH, CONNECT, FIND_CLIENT, Mysql
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
 
-LONG_TRANSACTION = 3600.0
+LONG_TRANSACTION = HOUR
 """Seconds added to MariaDB's UPDATE_TIME, which can be the start of the last transaction instead of its commit."""
 
 _SCRATCH = f"--no-defaults --protocol=socket --socket={HOME}/mysql.sock --user=root"

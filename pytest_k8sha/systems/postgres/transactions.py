@@ -7,12 +7,13 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.durations import HOUR
 from pytest_k8sha.extension import SqlRefused
 
 if TYPE_CHECKING:
     from pytest_k8sha.faults.probes.data_loss.stores import Sql
 
-LONGEST_TRANSACTION = 3600.0
+LONGEST_TRANSACTION = HOUR
 """A transaction is assumed to commit within this many seconds of its first write."""
 
 WRAPAROUND = 1 << 32

@@ -14,6 +14,7 @@ from pytest_k8sha.clusters.usage import model
 from pytest_k8sha.clusters.usage.model import Days, Peaks
 from pytest_k8sha.clusters.usage.support import USAGE_SUPPORT, Query
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.extension import Inconclusive
 from pytest_k8sha.systems.prometheus.client import Client
@@ -130,7 +131,7 @@ def _read_days(client: Client, labels: str) -> Peaks:
     days = [today]
     trends = {name: query for name, query in queries.items() if query.has_trend and today[name]}
     while len(days) < DAYS and not deadline.passed:
-        end = now - len(days) * 86400
+        end = now - len(days) * DAY
         try:
             day = {name: _evaluate(client, query, labels, end) for name, query in trends.items()}
         except Inconclusive:

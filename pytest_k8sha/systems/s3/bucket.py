@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.core.network import api_only
 from pytest_k8sha.disaster_recovery.backup.files import below
 from pytest_k8sha.extension import EnvironmentFailure, Inconclusive
@@ -233,7 +234,7 @@ class S3:
             rule = (config.get("Rule") or {}).get("DefaultRetention") or {}
             on = config.get("ObjectLockEnabled") == "Enabled" and bool(rule)
             days = int(rule.get("Days") or 365 * int(rule.get("Years") or 0))
-            retention = days * 86400.0
+            retention = days * DAY
             mode = rule.get("Mode", "")
             kept = f"{rule.get('Mode')} for {days} days"
             return on, kept if rule else "on, without a retention for new objects"

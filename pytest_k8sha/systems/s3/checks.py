@@ -10,7 +10,7 @@ from statistics import median
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.kubernetes.timestamps import hours
+from pytest_k8sha.core.durations import DAY, format_hours
 from pytest_k8sha.core.reason_code import MissingPrerequisite, ReasonCode
 from pytest_k8sha.extension import Cause, Inconclusive, check
 from pytest_k8sha.faults.probes.interval import Interval
@@ -24,7 +24,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan
     from pytest_k8sha.extension import Judge
 
-DAY = 86400.0
 MEDIAN_WINDOW = 10
 """The number of consecutive backups from which a median size is computed."""
 _UNFINISHED = (".partial", ".part", ".filepart", ".tmp", ".temp", ".incomplete", ".inprogress")
@@ -410,7 +409,7 @@ def _row(store: StoredBackups) -> dict[str, str | int]:
     items = store.items
 
     def age(item: Item) -> str:
-        return hours(max(0.0, store.now.lo - item.modified))
+        return format_hours(max(0.0, store.now.lo - item.modified))
 
     row: dict[str, str | int] = {
         "store": store.plan.name,

@@ -7,14 +7,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.durations import DAY, HOUR
 from pytest_k8sha.systems.s3.bucket import Care, Item, Retention
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan
     from pytest_k8sha.extension import Judge
 
-DAY = 86400.0
-UPLOAD_TIME = 3600.0
+UPLOAD_TIME = HOUR
 """Seconds by which a lock may be too short: a backup program calculates its end before the upload."""
 
 _BYPASS = "GOVERNANCE mode: a user with s3:BypassGovernanceRetention, such as an administrator, can delete the backups"

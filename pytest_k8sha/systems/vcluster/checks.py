@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Iterator
-from datetime import datetime, timedelta
+from datetime import timedelta
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import SystemAbsent
+from pytest_k8sha.core.kubernetes.timestamps import parse_timestamp
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.extension import ApiError, Cause, ObjectRef, check, labels_of, name_of, value_at
 from pytest_k8sha.rules.lint.engine.finding import source_of
@@ -238,7 +239,7 @@ def _readiness_gaps(
         if not ready < needed <= replicas:
             continue
 
-        created = datetime.fromisoformat(workload["metadata"]["creationTimestamp"])
+        created = parse_timestamp(workload["metadata"]["creationTimestamp"])
         if clock.wall() - created < _STARTUP:
             judge.skipped(
                 f"the readiness of {subject}", f"its {part} is still starting", about=subject

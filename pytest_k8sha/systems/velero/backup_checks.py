@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import normalize
 from pytest_k8sha.core import commands
+from pytest_k8sha.core.durations import DAY, HOUR
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.plan_file import duration
 from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
@@ -34,8 +35,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Judge
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 
-DAY = 86400.0
-MAX_STATUS_AGE = 3600.0
+MAX_STATUS_AGE = HOUR
 """Seconds after which the status of a storage location is stale. By default Velero validates it every minute."""
 MAX_UPDATE_DELAY = 10.0
 """The maximum seconds for a status update from Velero to reach the API server."""

@@ -9,13 +9,13 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass
-from datetime import datetime
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes import pod_resources, quantity
 from pytest_k8sha.core.kubernetes.conditions import condition, is_condition_false
 from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -123,4 +123,4 @@ def _startup_seconds(pod: Object) -> float:
     ready = condition(pod, "Ready").get("lastTransitionTime")
     if not (started and ready):
         return 0
-    return (datetime.fromisoformat(ready) - datetime.fromisoformat(started)).total_seconds()
+    return seconds_of(ready) - seconds_of(started)

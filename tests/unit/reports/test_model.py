@@ -12,12 +12,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from pytest_k8sha import reports
+from pytest_k8sha.core.durations import format_duration
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.hash_chain import Line, Record, RecordFile, read
 from pytest_k8sha.reports.comparison.compare import compare
 from pytest_k8sha.reports.html import render
-from pytest_k8sha.reports.labels import advice, figure, headline, listed, rate, seconds
+from pytest_k8sha.reports.labels import advice, figure, headline, listed, rate
 from pytest_k8sha.reports.merge import merge
 from pytest_k8sha.reports.model import ReportModel, Totals, together
 from pytest_k8sha.reports.summary import lines, worst
@@ -444,7 +445,7 @@ def test_badges_and_words() -> None:
         "a and b",
         "a, b, c and 3 more",
     ]
-    assert [seconds(s) for s in (0.0124, 0.9999, 3.44, 125, 7260, None)] == [
+    assert [format_duration(s) for s in (0.0124, 0.9999, 3.44, 125, 7260, None)] == [
         "12 ms", "1.0 s", "3.4 s", "2 min 5 s", "2 h 1 min", "unknown",
     ]  # fmt: skip
     assert [figure(v) for v in (3, 2.0, 0.12345, 123456.7, "x", True)] == [

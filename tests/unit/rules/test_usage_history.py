@@ -9,10 +9,11 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.usage.figures import Figure, Gap, Observation, judge_usage
-from pytest_k8sha.rules.usage.history import DAY, DAYS_LEFT, TABLE, UsageHistory
+from pytest_k8sha.rules.usage.history import DAYS_LEFT, TABLE, UsageHistory
 from pytest_k8sha.rules.usage.trend import Point, days_until_full
 
 

@@ -5,9 +5,10 @@ from __future__ import annotations
 import pytest
 
 from pytest_k8sha.clusters.usage.model import Amount, Usage
+from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.usage.history import DAY, TABLE, UsageHistory
+from pytest_k8sha.rules.usage.history import TABLE, UsageHistory
 from pytest_k8sha.whatif.load import findings
 from pytest_k8sha.whatif.load.prediction import Prediction
 from pytest_k8sha.whatif.outcomes import Scenario, ScenarioOutcome, WorkloadEffect

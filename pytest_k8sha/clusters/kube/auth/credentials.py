@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.auth.credentials_oidc import jwt_claim, jwt_end
 from pytest_k8sha.clusters.kube.auth.user_credentials import has_own
+from pytest_k8sha.core.durations import DAY
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.kubeconfig import Context
@@ -84,9 +85,7 @@ def _token(user: dict[str, Any]) -> Credentials | None:
 
     ends = jwt_end(str(token))
     issued = jwt_claim(str(token), "iat", float)
-    subject = (
-        jwt_claim(str(token), "sub", str) if ends and issued and ends - issued <= 86400 else ""
-    )
+    subject = jwt_claim(str(token), "sub", str) if ends and issued and ends - issued <= DAY else ""
     return Credentials(
         "token",
         ends,

@@ -9,13 +9,13 @@ import shutil
 import sys
 from base64 import b64encode
 from collections.abc import Callable, Mapping
-from datetime import datetime
 from math import inf
 from pathlib import Path
 from typing import Any
 
 from pytest_k8sha.clusters.kube.auth.credential_source import Credential
 from pytest_k8sha.core.errors import EnvironmentFailure, ProgramFailed, ProgramUnavailable
+from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.network import api_only
 from pytest_k8sha.core.runtime import processes
 
@@ -97,7 +97,7 @@ def _parsed(text: str, version: str, refused: Callable[[str], EnvironmentFailure
             status.get("clientKeyData") or "",
         )
         ends = status.get("expirationTimestamp")
-        expires = datetime.fromisoformat(ends).timestamp() if ends else inf
+        expires = seconds_of(ends) if ends else inf
     except (ValueError, KeyError, TypeError, AttributeError) as error:
         raise refused("did not print an ExecCredential with a status") from error
 

@@ -18,8 +18,9 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.providers.local.progress import ProgressReporter, span
+from pytest_k8sha.clusters.providers.local.progress import ProgressReporter
 from pytest_k8sha.core import clock, files, temporary
+from pytest_k8sha.core.durations import HOUR, format_minutes
 from pytest_k8sha.core.errors import ProgramUnavailable
 from pytest_k8sha.core.runtime import processes
 
@@ -29,7 +30,7 @@ if TYPE_CHECKING:
 
 _STAGING = re.compile(r"^\s+(k8s\.io/[a-z-]+) => \./staging", re.MULTILINE)
 _GO_LINE = re.compile(r"^go (\S+)", re.MULTILINE)
-_BUILD_TIMEOUT = 3600.0
+_BUILD_TIMEOUT = HOUR
 _FETCH_TIMEOUT = 1200.0
 _KUBERNETES_COMMANDS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 _KWOK = "sigs.k8s.io/kwok"
@@ -62,7 +63,7 @@ class Builder:
         of the compiler's output."""
         deadline = clock.Deadline(_BUILD_TIMEOUT)
         self._progress(
-            f"{family}: building it from source; a first build takes about {span(SECONDS[family.name])}"
+            f"{family}: building it from source; a first build takes about {format_minutes(SECONDS[family.name])}"
         )
         target.mkdir(parents=True, exist_ok=True)
         # Compile the standard library while the modules download, when the CPUs would be idle.
@@ -79,7 +80,7 @@ class Builder:
                 with files.replacing(target / name, mode=0o755) as part:
                     (output / package.removesuffix("/v3").rpartition("/")[2]).replace(part)
 
-        self._progress(f"{family}: built in {span(deadline.spent)}")
+        self._progress(f"{family}: built in {format_minutes(deadline.spent)}")
 
     def _sources(self, family: Family) -> tuple[Path, list[str], str]:
         """The folder of a module that names the sources, the packages of the programs, and what the linker stamps."""

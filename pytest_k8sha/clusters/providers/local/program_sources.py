@@ -15,8 +15,9 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.providers.local import build, conda, download
 from pytest_k8sha.clusters.providers.local.commands import ETCDCTL, ETCDUTL, KUBECTL
 from pytest_k8sha.clusters.providers.local.components import KUBERNETES
-from pytest_k8sha.clusters.providers.local.progress import ProgressReporter, span
+from pytest_k8sha.clusters.providers.local.progress import ProgressReporter
 from pytest_k8sha.core import files
+from pytest_k8sha.core.durations import format_minutes
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable, WaitTimeout
 from pytest_k8sha.core.network import api_only
 from pytest_k8sha.core.runtime import processes
@@ -138,7 +139,7 @@ class ProgramSources:
 
         tool = build.go()
         if tool:
-            plan = f"built with go ({family.version}), which takes about {span(build.SECONDS[family.name])}"
+            plan = f"built with go ({family.version}), which takes about {format_minutes(build.SECONDS[family.name])}"
             sources.append(
                 ProgramSource("go build", plan, lambda family: self._build(tool, family))
             )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core import clock
+from pytest_k8sha.core import clock, durations
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.base import Progress
@@ -32,8 +32,12 @@ class ProgressReporter:
     def passes(self) -> None:
         """Reports the time spent, if a report is due."""
         if self._due():
-            usual = f" of about {span(self._usual)}" if self._usual > self.spent else ""
-            self._progress(f"{self._what}: {span(self.spent)}{usual}")
+            usual = (
+                f" of about {durations.format_minutes(self._usual)}"
+                if self._usual > self.spent
+                else ""
+            )
+            self._progress(f"{self._what}: {durations.format_minutes(self.spent)}{usual}")
 
     def reaches(self, done: int, total: int, unit: str, *, before: int = 0) -> None:
         """Reports the count, if a report is due. ``before`` is the count at the start of the step."""
@@ -43,7 +47,7 @@ class ProgressReporter:
         text = f"{self._what}: {done} of {total} {unit}"
         new = done - before
         if new > (total - before) * _ENOUGH:
-            text += f", {span(self.spent * max(total - done, 0) / new)} left"
+            text += f", {durations.format_minutes(self.spent * max(total - done, 0) / new)} left"
 
         self._progress(text)
 
@@ -52,9 +56,3 @@ class ProgressReporter:
             return False
         self._next = self.spent + EVERY
         return True
-
-
-def span(seconds: float) -> str:
-    if seconds < 100:
-        return f"{seconds:.0f} s"
-    return f"{seconds / 60:.0f} min"

@@ -24,6 +24,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.protobuf import varint
 from pytest_k8sha.core import clock, files, wait
 from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.kubernetes.timestamps import format_timestamp
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.etcd import Etcd
@@ -119,7 +120,7 @@ class Renewal:
     def __init__(self) -> None:
         self._uids: dict[bytes, bytes] = {}
         now = clock.wall()
-        self._date = now.strftime("%Y-%m-%dT%H:%M:%SZ").encode()
+        self._date = format_timestamp(now).encode()
         self._seconds = varint(int(now.timestamp()))
 
     def __call__(self, value: bytes) -> bytes:

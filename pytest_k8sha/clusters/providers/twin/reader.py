@@ -30,6 +30,7 @@ from pytest_k8sha.clusters.usage.reader import read_control_plane, read_usage
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, RequestError
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.timestamps import format_timestamp
 from pytest_k8sha.core.runtime import garbage_collection
 
 if TYPE_CHECKING:
@@ -77,7 +78,7 @@ def read(lists: Snapshot, source: str, *, with_map: bool = False) -> ClusterSnap
 
 def _read(lists: Snapshot, source: str) -> ClusterSnapshot:
     version = lists.client.get("/version")["gitVersion"]
-    snapshot = ClusterSnapshot(source, version, f"{clock.wall():%Y-%m-%dT%H:%M:%SZ}")
+    snapshot = ClusterSnapshot(source, version, format_timestamp(clock.wall()))
     _read_resources(lists, source, snapshot)
     _note_failed_discovery(lists, source, snapshot)
 

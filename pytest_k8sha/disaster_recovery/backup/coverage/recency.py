@@ -6,7 +6,8 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.kubernetes.timestamps import hours, seconds_of
+from pytest_k8sha.core.durations import DAY, HOUR, format_hours
+from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.disaster_recovery.backup.coverage.objects import REDACTED, is_redacted
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import RECENT, Coverage, State
 from pytest_k8sha.disaster_recovery.backup.schedules import allowed_age
@@ -14,9 +15,9 @@ from pytest_k8sha.disaster_recovery.backup.schedules import allowed_age
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
 
-_MAX_AGE = 35 * 86400.0
+_MAX_AGE = 35 * DAY
 """No older backup counts, however rarely its schedule runs. A monthly schedule stays within this."""
-_CLOCK_SKEW = 3600.0
+_CLOCK_SKEW = HOUR
 
 
 @dataclass(frozen=True)
@@ -63,7 +64,7 @@ def recency(objects: ClusterObjects, schedule: str, *, last_success: str, since:
         defect = "is redacted in this copy" if is_redacted(schedule) else "is invalid or never runs"
         return Recency(f"{history}, and its schedule {defect}", is_overdue=age > _MAX_AGE)
     if age > limit:
-        allowed = f"its schedule allows at most {hours(limit)} without one"
+        allowed = f"its schedule allows at most {format_hours(limit)} without one"
         return Recency(f"{history}, although {allowed}", is_overdue=True)
 
     if not last_success:

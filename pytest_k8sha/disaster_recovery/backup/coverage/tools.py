@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from enum import IntEnum, auto
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
@@ -15,7 +16,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
     from pytest_k8sha.disaster_recovery.backup.namespaces.method import SavedNamespace
 
-RECENT = 8 * 86400.0
+RECENT = 8 * DAY
 """Seconds for which a backup without a visible schedule shows that something makes backups, at least weekly."""
 
 

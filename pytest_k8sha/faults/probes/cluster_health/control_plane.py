@@ -9,7 +9,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import apiservers
@@ -19,6 +18,7 @@ from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, RequestError, TransportError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of
+from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.network.addresses import join_host_port
 from pytest_k8sha.core.wait import wait_at_most
@@ -337,7 +337,7 @@ def server_time(cluster: Cluster) -> float:
 
     timestamp = (review.get("metadata") or {}).get("creationTimestamp")
     if timestamp:
-        return datetime.fromisoformat(timestamp).timestamp()
+        return seconds_of(timestamp)
     return _clock.epoch()
 
 
@@ -352,14 +352,14 @@ def age(lease: Mapping[str, Any], now: float) -> float | None:
     renewed = (lease.get("spec") or {}).get("renewTime")
     if not renewed:
         return None
-    return max(0.0, now - datetime.fromisoformat(renewed).timestamp())
+    return max(0.0, now - seconds_of(renewed))
 
 
 def ahead(lease: Mapping[str, Any], now: float) -> str:
     """Returns a message if the holder's clock is ahead of the server's by more than one renewal interval, so that the
     Lease cannot show whether the holder is alive. Otherwise returns an empty string."""
     renewed = (lease.get("spec") or {}).get("renewTime")
-    seconds = datetime.fromisoformat(renewed).timestamp() - now if renewed else 0.0
+    seconds = seconds_of(renewed) - now if renewed else 0.0
     problem = f"renewed {seconds:.0f} s ahead of the API server's time: a clock is wrong"
     return problem if seconds > RENEW_INTERVAL else ""
 

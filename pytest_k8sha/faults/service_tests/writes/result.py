@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Self
 
 from pytest_k8sha.core import temporary
 from pytest_k8sha.core.assertions.blocks import must_enter
+from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
@@ -42,7 +43,7 @@ class MeasuredWrites:
     ) -> None:
         if not _is_number(rate) or not SLOWEST <= rate <= FASTEST:
             raise UsageError("the rate must be 5 to 1,000 writes per second", value=rate)
-        if not _is_number(timeout) or not 0 < timeout <= 86_400:
+        if not _is_number(timeout) or not 0 < timeout <= DAY:
             raise UsageError("the timeout must be more than 0 and at most 86,400 s", value=timeout)
 
         self._objective = parse_objective(objective)

@@ -10,9 +10,10 @@ from pytest_k8sha.core.commands import command
 from pytest_k8sha.core.kubernetes.conditions import condition, is_condition_false
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.selectors import covers
+from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.workloads.health import conditions
-from pytest_k8sha.rules.workloads.health.state import PROVEN, ClusterState, last_write, moment_of
+from pytest_k8sha.rules.workloads.health.state import PROVEN, ClusterState, last_write
 from pytest_k8sha.rules.workloads.health.symptom import Symptom
 
 if TYPE_CHECKING:
@@ -57,7 +58,7 @@ def of_service(state: ClusterState, api_service: Object) -> Symptom:
         "api-unavailable",
         # The message consists of names and addresses, which redaction would remove.
         conditions.describe({**available, "message": ""}),
-        since=moment_of(available.get("lastTransitionTime")),
+        since=seconds_or_zero(available.get("lastTransitionTime")),
         grace=state.grace,
         remedy=f"restore its backend, or delete it if its add-on was removed: `{delete}`",
     )

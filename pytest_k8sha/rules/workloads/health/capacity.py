@@ -9,16 +9,11 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.kubernetes.conditions import condition, conditions_of, is_ready
 from pytest_k8sha.core.kubernetes.node_status import is_cordoned
 from pytest_k8sha.core.kubernetes.objects import annotations_of, value_at
+from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.rules.workloads import remedies
 from pytest_k8sha.rules.workloads.cluster_nodes import node_lifecycle
 from pytest_k8sha.rules.workloads.health import conditions, node_conditions, polarity
-from pytest_k8sha.rules.workloads.health.state import (
-    IN_PROGRESS,
-    PROVEN,
-    ClusterState,
-    created,
-    moment_of,
-)
+from pytest_k8sha.rules.workloads.health.state import IN_PROGRESS, PROVEN, ClusterState, created
 from pytest_k8sha.rules.workloads.health.symptom import NEVER, Symptom, describe_command
 
 if TYPE_CHECKING:
@@ -49,7 +44,7 @@ def of_nodes(state: ClusterState) -> Iterator[Symptom]:
                 f"{describe_command(node)} shows its conditions and pods; free the resource or repair "
                 "the component that they name, or drain and replace the node"
             )
-            since = moment_of(item.get("lastTransitionTime")) or created(node)
+            since = seconds_or_zero(item.get("lastTransitionTime")) or created(node)
             grace = _grace_of_node(state, node)
             yield Symptom(
                 node,
@@ -131,7 +126,7 @@ def of_autoscalers(state: ClusterState) -> Iterator[Symptom]:
         for item in polarity.failed(conditions_of(autoscaler)):
             # Simulated pods have no metrics.
             if item["type"] != "ScalingActive" or not state.is_simulated:
-                since = moment_of(item.get("lastTransitionTime"))
+                since = seconds_or_zero(item.get("lastTransitionTime"))
                 text = conditions.describe(item)
                 yield Symptom(autoscaler, conditions.CODE, text, since=since, grace=IN_PROGRESS)
 
@@ -157,5 +152,5 @@ def _at_maximum(state: ClusterState, autoscaler: Object) -> Iterator[Symptom]:
     times = (limited.get("lastTransitionTime"), value_at(autoscaler, "status.lastScaleTime"))
     step = "raise maxReplicas if the nodes and what the pods call can take more, or reduce the load"
     remedy = remedies.for_autoscaler(autoscaler, step)
-    since = max(map(moment_of, times))
+    since = max(map(seconds_or_zero, times))
     yield Symptom(autoscaler, "at-maximum", text, since=since, grace=grace, remedy=remedy)

@@ -10,6 +10,7 @@ from pytest_k8sha.clusters.kube.listing.summaries import ERRORS, PARTS, PHASES
 from pytest_k8sha.core.kubernetes.conditions import is_condition_outdated, is_ready
 from pytest_k8sha.core.kubernetes.objects import group_of, value_at
 from pytest_k8sha.core.kubernetes.owners import controller
+from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.rules.workloads.health import fields, polarity
 from pytest_k8sha.rules.workloads.health.state import (
     IN_PROGRESS,
@@ -18,7 +19,6 @@ from pytest_k8sha.rules.workloads.health.state import (
     created,
     is_run,
     last_write,
-    moment_of,
     namespace_of,
 )
 from pytest_k8sha.rules.workloads.health.symptom import Symptom, identifier, quote
@@ -88,7 +88,7 @@ def _of_conditions(
     """``prefix`` names the part of the status that has the conditions, if any."""
     failed = polarity.failed_in_part(conditions) if prefix else polarity.failed(conditions)
     for condition in failed:
-        since = moment_of(condition.get("lastTransitionTime")) or last_write(obj)
+        since = seconds_or_zero(condition.get("lastTransitionTime")) or last_write(obj)
         is_unfinished = polarity.is_in_progress(condition, conditions)
 
         # On a copy no operator runs, and a pod that was starting never gets ready.

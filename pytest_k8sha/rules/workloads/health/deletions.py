@@ -10,6 +10,7 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.conditions import condition, is_ready, true_conditions
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.workloads.health import api_extensions, conditions
@@ -17,7 +18,6 @@ from pytest_k8sha.rules.workloads.health.state import (
     IN_PROGRESS,
     ClusterState,
     is_namespace,
-    moment_of,
     namespace_of,
 )
 from pytest_k8sha.rules.workloads.health.symptom import Symptom, describe_command
@@ -56,7 +56,7 @@ def symptoms(state: ClusterState) -> Iterator[Symptom]:
 
 def _of_object(state: ClusterState, obj: Object) -> Symptom:
     # The timestamp of a pod is the end of its grace period.
-    since = moment_of(obj["metadata"]["deletionTimestamp"])
+    since = seconds_or_zero(obj["metadata"]["deletionTimestamp"])
     finalizers = obj["metadata"].get("finalizers") or []
     text = f"it waits for the finalizer {listed(finalizers)}"
     remedy = _FINALIZER_REMEDY
@@ -97,7 +97,7 @@ def _of_namespace(state: ClusterState, symptom: Symptom, contents: list[Object])
 
     if contents:
         # The namespace waits for as long as a pod may take to stop.
-        first = min(moment_of(obj["metadata"]["deletionTimestamp"]) for obj in contents)
+        first = min(seconds_or_zero(obj["metadata"]["deletionTimestamp"]) for obj in contents)
         return replace(
             symptom,
             text=f"it still contains {listed([ObjectRef.of(obj) for obj in contents])}",

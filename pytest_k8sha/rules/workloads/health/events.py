@@ -19,6 +19,7 @@ from pytest_k8sha.core.kubernetes.conditions import (
 from pytest_k8sha.core.kubernetes.objects import group_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
+from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.rules.workloads.health import polarity
 from pytest_k8sha.rules.workloads.health.state import (
     IN_PROGRESS,
@@ -26,7 +27,6 @@ from pytest_k8sha.rules.workloads.health.state import (
     ClusterState,
     created,
     is_run,
-    moment_of,
     namespace_of,
     stand_in,
 )
@@ -105,12 +105,12 @@ def _key(event: Object) -> tuple[str, ...]:
 
 
 def _first_seen(event: Object) -> float:
-    return moment_of(event.get("firstTimestamp") or event.get("eventTime")) or created(event)
+    return seconds_or_zero(event.get("firstTimestamp") or event.get("eventTime")) or created(event)
 
 
 def _last_seen(event: Object) -> float:
     timestamp = value_at(event, "series.lastObservedTime") or event.get("lastTimestamp")
-    return moment_of(timestamp) or _first_seen(event)
+    return seconds_or_zero(timestamp) or _first_seen(event)
 
 
 def _object_of(state: ClusterState, involved: Object) -> Object | None:
@@ -145,14 +145,14 @@ def _has_recovered(state: ClusterState, obj: Object, series: _Series) -> bool:
         return bool(value_at(obj, "status.phase") == "Bound")
 
     summary = polarity.healthy_summary(conditions_of(obj))
-    return moment_of(summary.get("lastTransitionTime")) >= series.last
+    return seconds_or_zero(summary.get("lastTransitionTime")) >= series.last
 
 
 def _lacks_pods(state: ClusterState, owner: Object, failed_at: float) -> bool:
     """Whether a controller still lacks pods, and has created none since it last failed to."""
     status = owner.get("status") or {}
     if owner["kind"] == "CronJob":
-        return moment_of(status.get("lastScheduleTime")) < failed_at
+        return seconds_or_zero(status.get("lastScheduleTime")) < failed_at
 
     neighbours = state.pods_by_namespace.get(namespace_of(owner), ())
     pods = [pod for pod in neighbours if owner_of(pod).get("uid") == owner["metadata"].get("uid")]

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.verbs import failures
 from pytest_k8sha.core.commands import command
+from pytest_k8sha.core.durations import DAY, WEEK
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.conditions import condition, conditions_of, is_ready
 from pytest_k8sha.core.kubernetes.objects import group_of, is_being_deleted, name_of, value_at
@@ -16,15 +17,13 @@ from pytest_k8sha.core.kubernetes.pod_status import (
     all_container_statuses,
     is_terminated,
 )
+from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.rules.workloads.health import conditions
 from pytest_k8sha.rules.workloads.health.scheduling import Scheduling
 from pytest_k8sha.rules.workloads.health.state import (
-    DAY,
     IN_PROGRESS,
-    WEEK,
     ClusterState,
     created,
-    moment_of,
     namespace_of,
 )
 from pytest_k8sha.rules.workloads.health.symptom import NEVER, Symptom, identifier, quote
@@ -98,7 +97,7 @@ def _of_unready_member(state: ClusterState, pod: Object, container: Object) -> I
     if not all(owner.get("status") for owner in owners) or any(map(is_ready, owners)):
         return
 
-    since = moment_of(condition(pod, "Ready").get("lastTransitionTime")) or created(pod)
+    since = seconds_or_zero(condition(pod, "Ready").get("lastTransitionTime")) or created(pod)
     text = f"container {container['name']} is running, but does not become ready"
     yield Symptom(pod, conditions.CODE, text, since=since, grace=IN_PROGRESS)
 
@@ -112,7 +111,7 @@ def _of_waiting(state: ClusterState, pod: Object, container: Object) -> Iterator
     else:
         return
 
-    since = moment_of(condition(pod, "Ready").get("lastTransitionTime")) or created(pod)
+    since = seconds_or_zero(condition(pod, "Ready").get("lastTransitionTime")) or created(pod)
     text = quote(waiting, f"container {container['name']}")
     causes = _node_of(state, pod) if grace == IN_PROGRESS else []
     yield Symptom(pod, "cannot-start", text, since=since, grace=grace, causes=causes)
@@ -130,7 +129,7 @@ def _of_restarts(state: ClusterState, pod: Object, container: Object) -> Iterato
     if is_orderly and not (is_looping or lacks_memory):
         return
 
-    ended = moment_of(last.get("finishedAt")) or created(pod)
+    ended = seconds_or_zero(last.get("finishedAt")) or created(pod)
     if state.age(pod, ended) > WEEK:
         return
 
@@ -193,7 +192,7 @@ def _of_evictions(state: ClusterState, pods: list[Object]) -> Iterator[Symptom]:
 
 def _last_change(pod: Object) -> float:
     times = [item.get("lastTransitionTime") for item in conditions_of(pod)]
-    return max(map(moment_of, times), default=0.0) or created(pod)
+    return max(map(seconds_or_zero, times), default=0.0) or created(pod)
 
 
 def _node_of(state: ClusterState, pod: Object) -> list[Object]:

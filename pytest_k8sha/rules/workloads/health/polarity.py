@@ -10,7 +10,7 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from pytest_k8sha.rules.workloads.health.state import moment_of
+from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 
 Condition = Mapping[str, Any]
 
@@ -142,5 +142,5 @@ def _is_superseded(condition: Condition, summary: Condition) -> bool:
     if not names_failure(condition["type"]):
         return False
 
-    failed_at = moment_of(condition.get("lastTransitionTime"))
-    return 0 < failed_at < moment_of(summary.get("lastTransitionTime"))
+    failed_at = seconds_or_zero(condition.get("lastTransitionTime"))
+    return 0 < failed_at < seconds_or_zero(summary.get("lastTransitionTime"))

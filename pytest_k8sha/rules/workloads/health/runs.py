@@ -8,19 +8,18 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.listing.summaries import END_TIMES, START_TIMES
+from pytest_k8sha.core.durations import DAY, WEEK
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.conditions import is_condition_true
 from pytest_k8sha.core.kubernetes.image_names import image_of
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.rules.workloads.health import conditions, fields
 from pytest_k8sha.rules.workloads.health.state import (
-    DAY,
     IN_PROGRESS,
-    WEEK,
     ClusterState,
     created,
     is_run,
-    moment_of,
     namespace_of,
 )
 from pytest_k8sha.rules.workloads.health.symptom import Symptom, describe_command
@@ -68,7 +67,7 @@ def unfinished_backups(state: ClusterState) -> Iterator[Symptom]:
 
 def _started(run: Object) -> float:
     """Returns when a run started, or 0. The object of a backup that was found in a store is younger than that."""
-    return max(moment_of(value_at(run, f"status.{key}")) for key in START_TIMES)
+    return max(seconds_or_zero(value_at(run, f"status.{key}")) for key in START_TIMES)
 
 
 def _series_of(state: ClusterState, run: Object) -> Hashable:
@@ -107,7 +106,7 @@ def _still_matters(state: ClusterState, failure: Symptom) -> bool:
     schedule = next(state.owners(run), None)
     if schedule:
         # Successful Jobs may already be deleted.
-        succeeded = moment_of(value_at(schedule, "status.lastSuccessfulTime"))
+        succeeded = seconds_or_zero(value_at(schedule, "status.lastSuccessfulTime"))
         return succeeded <= failure.since
 
     # A program that starts runs, such as a CI system, expects some to fail.

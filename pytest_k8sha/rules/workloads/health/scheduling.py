@@ -13,6 +13,7 @@ from pytest_k8sha.core.kubernetes.label_index import SelectorIndex
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of
 from pytest_k8sha.core.kubernetes.owners import is_daemon_set_pod
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
+from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.workloads.cluster_nodes.node_lifecycle import is_temporary
 from pytest_k8sha.rules.workloads.health import capacity
@@ -22,7 +23,6 @@ from pytest_k8sha.rules.workloads.health.state import (
     ClusterState,
     claims_of,
     created,
-    moment_of,
     namespace_of,
 )
 from pytest_k8sha.rules.workloads.health.symptom import MESSAGE_LENGTH, Symptom, quote
@@ -100,7 +100,7 @@ class Scheduling:
         if not scheduled and pod["spec"].get("schedulerName") == "default-scheduler":
             grace = max(grace, YOUNG)  # it exists, and may have a long queue
 
-        since = moment_of(scheduled.get("lastTransitionTime")) or created(pod)
+        since = seconds_or_zero(scheduled.get("lastTransitionTime")) or created(pod)
         return Symptom(pod, "unschedulable", text, since=since, grace=grace, remedy=remedy)
 
     def _with_claim(self, symptom: Symptom) -> Symptom | None:

@@ -23,7 +23,7 @@ from pytest_k8sha.core.kubernetes.objects import (
 )
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
-from pytest_k8sha.core.kubernetes.timestamps import seconds_of
+from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.core.model import LABEL_RUN, ObjectRef
 from pytest_k8sha.rules.workloads.inventory import YOUNG
 from pytest_k8sha.rules.workloads.namespaces import has_own_name
@@ -41,8 +41,6 @@ SIMULATED = 30.0
 """The grace period on simulated nodes, where no machine boots and no image is pulled."""
 IN_PROGRESS = 900.0
 """The grace period of a state that is normal while a controller works."""
-DAY = 86400.0
-WEEK = 7 * DAY
 
 _MAX_OWNERS = 8
 """Owner references can form a cycle."""
@@ -259,23 +257,15 @@ def is_run(obj: Object) -> bool:
     return any(key in status for key in END_TIMES) or bool(_RUN.fullmatch(obj["kind"]))
 
 
-def moment_of(timestamp: object) -> float:
-    """Returns a timestamp as Unix time; 0 if it is missing or invalid."""
-    try:
-        return max(0.0, seconds_of(str(timestamp)))
-    except (ValueError, OverflowError):
-        return 0.0
-
-
 def created(obj: Object) -> float:
-    return moment_of(obj["metadata"].get("creationTimestamp"))
+    return seconds_or_zero(obj["metadata"].get("creationTimestamp"))
 
 
 def last_write(obj: Object, subresource: str = "") -> float:
     """Returns when an object, or its status, was last written; its creation if that is unknown."""
     entries = obj["metadata"].get("managedFields") or ()
     times = [e.get("time") for e in entries if e.get("subresource", "") == subresource]
-    return max(map(moment_of, times), default=0.0) or created(obj)
+    return max(map(seconds_or_zero, times), default=0.0) or created(obj)
 
 
 def _is_paused(obj: Object) -> bool:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Sequence
-from datetime import datetime
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -15,6 +14,7 @@ from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.node_status import is_cordoned
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_status import all_container_statuses
+from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.workloads.cluster_nodes.node_lifecycle import GRACE
 from pytest_k8sha.rules.workloads.node_pools import generations
@@ -153,7 +153,7 @@ class Differences:
 
     def _is_settled(self, node: Object) -> bool:
         created = node["metadata"].get("creationTimestamp")
-        return not created or self._now - datetime.fromisoformat(created).timestamp() > GRACE
+        return not created or self._now - seconds_of(created) > GRACE
 
     def _pods_on(self, nodes: Sequence[Object]) -> Iterator[tuple[Workload, Object]]:
         for node in nodes:

@@ -7,6 +7,7 @@ from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.base import Listener
+from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.faults.probes.clients import tls_handshake
@@ -160,5 +161,5 @@ def judge_validity(judge: Judge, answers: Sequence[Answer], now: float, left: fl
     ends = [answer.certificate.ends for answer in answers if answer.certificate]
     if ends:
         judge.measure(
-            "least validity left", round((min(ends) - moment).total_seconds() / 86400, 2), "d"
+            "least validity left", round((min(ends) - moment).total_seconds() / DAY, 2), "d"
         )

@@ -12,12 +12,12 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.durations import text_of
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, RequestError, WaitTimeout
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.engines.control_plane import DONE, MembersEngine
-from pytest_k8sha.faults.chaos.spec import text_of
 from pytest_k8sha.faults.probes.cluster_health import control_plane
 from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
 from pytest_k8sha.faults.probes.data_loss.stores import ConfigMapStore

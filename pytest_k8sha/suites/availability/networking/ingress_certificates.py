@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from pytest_k8sha.clusters.providers.base import Listener
 from pytest_k8sha.core import commands
+from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError
 from pytest_k8sha.core.finding import Finding, Subject, ref_of
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
@@ -443,7 +444,7 @@ def _check_validity(
             validity = f"{validity}, and {issuer.name} renews it in time"
 
     field = "tls.certificateRefs" if tls_host.is_listener else "spec.tls"
-    rule = f"it has a certificate for the host, valid now and for {minimum.total_seconds() / 86400:g} days from now"
+    rule = f"it has a certificate for the host, valid now and for {minimum.total_seconds() / DAY:g} days from now"
     if tls_host.problem:
         remedy = (
             "create a ReferenceGrant in the namespace of the Secret; AVL-SEL-002 gives its fields"

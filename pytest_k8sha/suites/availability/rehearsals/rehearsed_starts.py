@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from datetime import datetime
 from itertools import chain, zip_longest
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.dependencies.declared import declared_map
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import NodeAutoscalers
@@ -183,7 +183,7 @@ def _autoscaler_outages(
     cluster: Cluster, sweep: Sweep, workloads: Sequence[Running], namespaces: Sequence[str]
 ) -> Iterator[Outage]:
     source = sweep.source
-    taken = datetime.fromisoformat(source.snapshot.taken).timestamp()
+    taken = seconds_of(source.snapshot.taken)
     # The copy lacks the values of ConfigMaps, in which an autoscaler may report its status.
     live = NodeAutoscalers(replace(source.inventory, objects=cluster.snapshot.of_kind))
 

@@ -6,13 +6,13 @@ import contextlib
 import copy
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated, RequestError, WaitTimeout
 from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.timestamps import parse_timestamp
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules import permissions
@@ -442,8 +442,7 @@ def _bindings(cluster: Cluster) -> list[dict[str, Any]]:
 def _propagation_left(cluster: Cluster) -> float:
     """Returns the seconds until the newest binding must be in effect, by the API server's clock."""
     created = [
-        datetime.fromisoformat(binding["metadata"]["creationTimestamp"])
-        for binding in _bindings(cluster)
+        parse_timestamp(binding["metadata"]["creationTimestamp"]) for binding in _bindings(cluster)
     ]
     age = (clock.wall() - max(created)).total_seconds() if created else PROPAGATION_TIMEOUT
     return max(0.0, PROPAGATION_TIMEOUT - max(0.0, age))

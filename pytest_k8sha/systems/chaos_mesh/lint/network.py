@@ -5,10 +5,11 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube import units
+from pytest_k8sha.core.number_text import parse_number
 from pytest_k8sha.extension import Rule
 from pytest_k8sha.rules.lint.engine.structure import short
 from pytest_k8sha.rules.lint.engine.text_edits import replaced
+from pytest_k8sha.systems.chaos_mesh import value_formats
 from pytest_k8sha.systems.chaos_mesh.lint import timing
 
 if TYPE_CHECKING:
@@ -232,7 +233,7 @@ def _check_targets(subject: Subject) -> None:
 def _may_pick_one(side: Node) -> bool:
     """Whether the mode can pick a single pod out of several."""
     mode = side.text("mode")
-    value = units.number(side.text("value") or "") or 0
+    value = parse_number(side.text("value") or "") or 0
     if mode == "fixed":
         return value == 1
     if mode == "fixed-percent":
@@ -257,7 +258,7 @@ def _check_blocks(report: Report, spec: Node) -> None:
 
         _percent(report, delay.get("correlation"))
         if (
-            units.number(delay.text("correlation") or "0")
+            parse_number(delay.text("correlation") or "0")
             and not jitter
             and delay.get("jitter") is None
         ):
@@ -277,9 +278,9 @@ def _check_blocks(report: Report, spec: Node) -> None:
     for name in ("rate", "bandwidth"):
         rate = spec.get(name, "rate")
         if rate is not None and isinstance(rate.value, str):
-            if not units.is_rate(rate.value):
+            if not value_formats.is_rate(rate.value):
                 report.add(BAD_RATE, rate, f"{short(rate.value)!r} is not a valid rate")
-            elif units.rate_number(rate.value) == 0:
+            elif value_formats.rate_number(rate.value) == 0:
                 report.add(BAD_RATE, rate, "the rate must be above zero")
 
 
@@ -288,7 +289,7 @@ def _percent(report: Report, node: Node | None) -> float | None:
     if node is None or not isinstance(node.value, str):
         return None
 
-    number = units.number(node.value)
+    number = parse_number(node.value)
     if number is None or not 0 <= number <= 100:
         hint = "; write it without %" if node.value.strip().endswith("%") else ""
         report.add(PERCENT, node, f"{short(node.value)!r} is not a number from 0 to 100{hint}")

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube import units
+from pytest_k8sha.core.kubernetes.names import is_subdomain
 from pytest_k8sha.extension import Rule
 from pytest_k8sha.rules.lint.engine import structure
 from pytest_k8sha.rules.lint.engine.documents import version_and_kind
@@ -197,7 +197,7 @@ def _check_metadata(report: Report, root: Node) -> tuple[str, str]:
             report.add(
                 structure.QUOTE, name, f"expected a string, got {describe_value(name)}", edits=edits
             )
-        elif not units.is_subdomain(name.value):
+        elif not is_subdomain(name.value):
             report.add(NAME, name, f"{short(name.value)!r} cannot be the name of an object")
 
     for field in ("labels", "annotations"):

@@ -6,7 +6,9 @@ import re
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
-from pytest_k8sha.clusters.kube import cron, units
+from pytest_k8sha.clusters.kube import cron
+from pytest_k8sha.core.kubernetes import go_durations
+from pytest_k8sha.core.kubernetes.names import is_subdomain
 from pytest_k8sha.extension import Rule
 from pytest_k8sha.rules.lint.engine.finding import Edit
 from pytest_k8sha.rules.lint.engine.structure import nearest, short
@@ -188,7 +190,7 @@ def schedule(subject: Subject, *, hosted: bool = False) -> tuple[str, Node] | No
         return None
 
     duration = block.text("duration")
-    length = units.duration(duration) if duration else None
+    length = go_durations.parse(duration) if duration else None
     once = kind == "PodChaos" and block.text("action") in ONE_SHOT
     if parsed is not None and length is not None and length >= parsed.interval and not once:
         policy = spec.text("concurrencyPolicy") or "Forbid"
@@ -267,7 +269,7 @@ def _check_template_names(report: Report, templates: list[Node]) -> dict[str, No
 
         if name.value in by_name:
             report.add(TWICE, name, f"{short(name.value)!r} is given twice")
-        elif not units.is_subdomain(name.value):
+        elif not is_subdomain(name.value):
             message = (
                 f"{short(name.value)!r} cannot be a name: lowercase letters, digits, '-' and '.'"
             )

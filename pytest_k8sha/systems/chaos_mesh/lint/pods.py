@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube import units
 from pytest_k8sha.extension import Rule
 from pytest_k8sha.rules.lint.engine.structure import short
+from pytest_k8sha.systems.chaos_mesh import value_formats
 from pytest_k8sha.systems.chaos_mesh.lint import timing
 
 if TYPE_CHECKING:
@@ -166,11 +166,11 @@ def _check_memory_size(report: Report, memory: Node) -> None:
     if not isinstance(size.value, str):
         return
 
-    percent = units.percent_of_memory(size.value)
+    percent = value_formats.percent_of_memory(size.value)
     if percent is not None and 0 < percent <= 100:
         return
 
-    is_size = units.is_size(size.value)
+    is_size = value_formats.is_size(size.value)
     has_only_zeros = not size.value.strip("0. kKmMgGtTpPiIbB")
     if percent == 0 or (is_size and has_only_zeros):
         report.add(NO_LOAD, size, f"{size.value!r} allocates no memory")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube import units
+from pytest_k8sha.core.kubernetes.names import is_label_key, is_label_value, is_subdomain
 from pytest_k8sha.extension import Rule
 from pytest_k8sha.rules.workloads.namespaces import is_system
 from pytest_k8sha.systems.chaos_mesh.lint.rule_context import FILTERS
@@ -240,7 +240,7 @@ def _check_nodes(report: Report, selector: Node) -> None:
         report.add(UNION, node_selectors, "is added to nodes", key=True)
 
     for node in selector.members_at("nodes"):
-        if isinstance(node.value, str) and not units.is_subdomain(node.value):
+        if isinstance(node.value, str) and not is_subdomain(node.value):
             report.add(NAME, node, f"{node.value[:60]!r} cannot be the name of a node")
 
 
@@ -263,7 +263,7 @@ def _check_namespaces(subject: Subject, selector: Node, pods: Node | None, *, hi
 
     for node in namespaces.members:
         if isinstance(node.value, str):
-            if not units.is_subdomain(node.value):
+            if not is_subdomain(node.value):
                 report.add(NAME, node, f"{node.value[:60]!r} cannot be the name of a namespace")
             elif hits and is_system(node.value):
                 report.add(SYSTEM, node, f"{node.value!r} is a system namespace")
@@ -283,13 +283,13 @@ def _check_pods(report: Report, pods: Node, filters: list[str], *, hits: bool) -
     for namespace, node in pods.entries.items():
         if hits and is_system(namespace):
             report.add(SYSTEM, node, f"{namespace!r} is a system namespace", key=True)
-        elif not units.is_subdomain(namespace):
+        elif not is_subdomain(namespace):
             report.add(
                 NAME, node, f"{namespace[:60]!r} cannot be the name of a namespace", key=True
             )
 
     for name in names:
-        if isinstance(name.value, str) and not units.is_subdomain(name.value):
+        if isinstance(name.value, str) and not is_subdomain(name.value):
             report.add(NAME, name, f"{name.value[:60]!r} cannot be the name of a pod")
 
 
@@ -352,10 +352,10 @@ def _check_labels(report: Report, selector: Node) -> None:
     must_exist: dict[str, Node] = {}
     absent: dict[str, Node] = {}
     for key, node in selector.entries_at("labelSelectors").items():
-        if not units.is_label_key(key):
+        if not is_label_key(key):
             report.add(LABEL, node, f"{key[:80]!r} cannot be the key of a label", key=True)
         if isinstance(node.value, str):
-            if not units.is_label_value(node.value):
+            if not is_label_value(node.value):
                 report.add(LABEL, node, f"{node.value[:80]!r} cannot be the value of a label")
             allowed[key] = {node.value}
             must_exist[key] = node
@@ -418,11 +418,11 @@ def _check_expression(
         report.add(EXPRESSION, chosen, f"{operator} takes no values", key=True)
         return False
 
-    if not units.is_label_key(key):
+    if not is_label_key(key):
         report.add(LABEL, node.get("key"), f"{key[:80]!r} cannot be the key of a label")
         return False
 
     for value in listed:
-        if isinstance(value.value, str) and not units.is_label_value(value.value):
+        if isinstance(value.value, str) and not is_label_value(value.value):
             report.add(LABEL, value, f"{value.value[:80]!r} cannot be the value of a label")
     return True

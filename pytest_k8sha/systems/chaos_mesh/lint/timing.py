@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube import units
+from pytest_k8sha.core.kubernetes import go_durations
+from pytest_k8sha.core.number_text import parse_number
 from pytest_k8sha.extension import Rule
 from pytest_k8sha.rules.lint.engine.structure import short
 from pytest_k8sha.rules.lint.engine.text_edits import replaced
+from pytest_k8sha.systems.chaos_mesh import value_formats
 from pytest_k8sha.systems.chaos_mesh.lint.rule_context import ONE_SHOT, Subject
 
 if TYPE_CHECKING:
@@ -117,7 +119,7 @@ def _check_length(report: Report, node: Node, if_invalid: Rule) -> None:
 
     if length <= 0:
         report.add(NOT_POSITIVE, node, f"{node.value!r} expires immediately")
-    elif length > units.DAY:
+    elif length > go_durations.DAY:
         report.add(LONG, node, f"{node.value!r} is longer than a day")
 
 
@@ -126,12 +128,12 @@ def parsed(report: Report, node: Node | None, rule: Rule = DURATION) -> int | No
     if node is None or not isinstance(node.value, str):
         return None
 
-    length = units.duration(node.value)
+    length = go_durations.parse(node.value)
     if length is None:
         why = ""
-        if units.number(node.value) is not None:
+        if parse_number(node.value) is not None:
             why = "; it has no unit"
-        elif node.value[-1:] in {"d", "w"} and units.number(node.value[:-1]) is not None:
+        elif node.value[-1:] in {"d", "w"} and parse_number(node.value[:-1]) is not None:
             why = "; the longest unit is h"
         elif " " in node.value:
             why = "; it must have no space"
@@ -142,8 +144,8 @@ def parsed(report: Report, node: Node | None, rule: Rule = DURATION) -> int | No
 def single(report: Report, node: Node | None) -> int | None:
     """Returns a duration in nanoseconds. Reports one that is invalid or has more than one unit."""
     length = parsed(report, node)
-    if node is not None and length is not None and not units.one_unit(node.value):
-        edits = replaced(node, f'"{units.in_one_unit(length)}"') if length >= 0 else ()
+    if node is not None and length is not None and not value_formats.one_unit(node.value):
+        edits = replaced(node, f'"{go_durations.in_one_unit(length)}"') if length >= 0 else ()
         report.add(
             ONE_UNIT, node, f"{node.value!r} must be exactly one number and one unit", edits=edits
         )

@@ -11,9 +11,10 @@ from hypothesis import strategies as st
 from jsonschema import Draft202012Validator
 
 from pytest_k8sha.cli.schema import of
+from pytest_k8sha.core.durations import text_of
 from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.faults.chaos import files
-from pytest_k8sha.faults.chaos.spec import ACTIONS, ExperimentSpec, experiment_spec, text_of
+from pytest_k8sha.faults.chaos.spec import ACTIONS, ExperimentSpec, experiment_spec
 
 FIXTURES = Path(__file__).resolve().parents[4] / "fixtures" / "experiments"
 

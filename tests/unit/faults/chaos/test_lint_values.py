@@ -14,12 +14,13 @@ import yaml
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from pytest_k8sha.clusters.kube import cron, units
+from pytest_k8sha.clusters.kube import cron
 from pytest_k8sha.core import yaml_io
-from pytest_k8sha.core.kubernetes import yaml_scalars
+from pytest_k8sha.core.kubernetes import go_durations, yaml_scalars
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.faults.chaos.lint.fix import fix
 from pytest_k8sha.faults.chaos.lint.linter import Linter
+from pytest_k8sha.systems.chaos_mesh import value_formats
 from pytest_k8sha.systems.chaos_mesh.lint import path_patterns
 from pytest_k8sha.systems.chaos_mesh.lint.schemas import bundled
 from tests.thorough import THOROUGH, examples
@@ -65,7 +66,7 @@ def brute(text: str) -> int | None:
 @example("3000000h")
 def test_durations_against_a_brute_force_definition(text: str) -> None:
     """Short texts over the alphabet of durations: exactly those are accepted that can be cut into numbers and units."""
-    assert units.duration(text) == brute(text)
+    assert go_durations.parse(text) == brute(text)
 
 
 @examples(18, 1000)
@@ -78,7 +79,7 @@ def test_durations_against_a_brute_force_definition(text: str) -> None:
 def test_durations_add_up(parts: list[tuple[int, str]], minus: bool) -> None:
     """The parts of a duration add up to its nanoseconds."""
     text = ("-" if minus else "") + "".join(f"{number}{unit}" for number, unit in parts)
-    assert units.duration(text) == (-1 if minus else 1) * sum(
+    assert go_durations.parse(text) == (-1 if minus else 1) * sum(
         number * UNITS[unit] for number, unit in parts
     )
 
@@ -112,15 +113,15 @@ def test_durations_add_up(parts: list[tuple[int, str]], minus: bool) -> None:
 )
 def test_durations_at_the_borders(text: str, nanoseconds: int | None) -> None:
     """Go's own borders: signs, points, 64 bits, and digits of other scripts."""
-    assert units.duration(text) == nanoseconds
+    assert go_durations.parse(text) == nanoseconds
 
 
 @given(st.integers(0, 10**15))
 def test_one_unit_keeps_the_time(nanoseconds: int) -> None:
     """The rewritten latency has one unit and is the same time."""
-    text = units.in_one_unit(nanoseconds)
-    assert units.one_unit(text)
-    assert units.duration(text) == nanoseconds
+    text = go_durations.in_one_unit(nanoseconds)
+    assert value_formats.one_unit(text)
+    assert go_durations.parse(text) == nanoseconds
 
 
 @pytest.mark.parametrize(

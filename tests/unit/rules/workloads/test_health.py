@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 import pytest
 
 from pytest_k8sha.clusters.kube.listing.summaries import summarize
+from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.objects import group_of
@@ -14,7 +15,7 @@ from pytest_k8sha.reports.problems import joining, problems
 from pytest_k8sha.reports.problems.cause_table import cause_table
 from pytest_k8sha.reports.problems.model import Consequence
 from pytest_k8sha.rules.workloads.health import findings
-from pytest_k8sha.rules.workloads.health.state import DAY, ClusterState
+from pytest_k8sha.rules.workloads.health.state import ClusterState
 from tests.detection import codes, failures
 from tests.unit.cli.test_problem_commands import failure
 from tests.unit.reports.test_findings import model_of

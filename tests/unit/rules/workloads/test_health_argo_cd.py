@@ -13,8 +13,9 @@ import yaml
 from pytest_k8sha.clusters.kube.listing.summaries import summarize
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
 from pytest_k8sha.core.kubernetes.objects import group_of
+from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.rules.workloads.health import findings, unknown_status
-from pytest_k8sha.rules.workloads.health.state import ClusterState, moment_of
+from pytest_k8sha.rules.workloads.health.state import ClusterState
 from tests import third_party
 from tests.unit.rules.workloads.test_health import HOUR, NOW
 
@@ -25,7 +26,7 @@ def state_with(file):
     """Returns a cluster with only the object of a file, an hour after its last timestamp."""
     document = next(filter(None, yaml.load_all(file.read_bytes(), yaml.CSafeLoader)))
     text = json.dumps(document, default=lambda moment: moment.isoformat())
-    changed = max(map(moment_of, TIMESTAMP.findall(text)), default=0) or NOW
+    changed = max(map(seconds_or_zero, TIMESTAMP.findall(text)), default=0) or NOW
 
     # Some files lack what an API server always returns.
     obj = json.loads(text)

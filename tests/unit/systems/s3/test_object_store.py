@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan
@@ -16,7 +17,7 @@ from pytest_k8sha.faults.probes.thresholds import check_age
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.systems.s3 import checks as object_store
 from pytest_k8sha.systems.s3.bucket import Care, Folder, Item
-from pytest_k8sha.systems.s3.checks import DAY, StoredBackups
+from pytest_k8sha.systems.s3.checks import StoredBackups
 from tests import closed
 
 NOW = 1_000_000_000.0
