@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.autoscalers import scale_target
 from pytest_k8sha.core.kubernetes.label_index import LabelIndex, SelectorIndex
 from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, labels_of
 from pytest_k8sha.core.kubernetes.owners import controller, owner_of
@@ -199,13 +200,8 @@ class Indexes:
         """The first autoscaler of each target, by kind, namespace and name of the target."""
         scalers: dict[tuple[str, str, str], Object] = {}
         for scaler in self._inventory.autoscalers:
-            target = scaler.get("spec", {}).get("scaleTargetRef") or {}
-            key = (
-                target.get("kind", ""),
-                scaler["metadata"].get("namespace", ""),
-                target.get("name", ""),
-            )
-            scalers.setdefault(key, scaler)
+            target = scale_target(scaler)
+            scalers.setdefault((target.kind, target.namespace, target.name), scaler)
         return scalers
 
     @cached_property

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, NoReturn, cast
 
 from pytest_k8sha.core.errors import ApiError, UsageError, WaitTimeout
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.autoscalers import scale_target
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.node_status import is_schedulable
 from pytest_k8sha.core.kubernetes.objects import Object, labels_of, value_at
@@ -191,7 +192,9 @@ def without(inventory: Inventory, names: Collection[str]) -> Inventory:
 
     workloads = [workload for workload in inventory.workloads if str(workload) not in names]
     groups = [group for group in inventory.replica_groups if str(group) not in names]
-    autoscalers = [scaler for scaler in inventory.autoscalers if _target_of(scaler) not in names]
+    autoscalers = [
+        scaler for scaler in inventory.autoscalers if str(scale_target(scaler)) not in names
+    ]
 
     dropped = _selecting(inventory, inventory.workloads) - _selecting(inventory, workloads)
     services = [service for service in inventory.services if id(service) not in dropped]
@@ -213,11 +216,6 @@ def _selecting(inventory: Inventory, workloads: Iterable[Workload]) -> set[int]:
         ids.update(map(id, inventory.services_of(workload)))
         ids.update(map(id, inventory.budgets_of(workload)))
     return ids
-
-
-def _target_of(autoscaler: Object) -> str:
-    reference = autoscaler["spec"]["scaleTargetRef"]
-    return f"{reference['kind']} {autoscaler['metadata']['namespace']}/{reference['name']}"
 
 
 def settled(

@@ -14,7 +14,7 @@ from pytest_k8sha.extension import Finding, Object
 if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.model import Inventory
 
-_AGENT = "aws-node"
+AGENT = "aws-node"
 _MORE_ADDRESSES = ("ENABLE_PREFIX_DELEGATION", "ENABLE_IPv6", "ENABLE_POD_ENI")
 """With any of these settings, the secondary addresses of a node are not the limit."""
 
@@ -32,16 +32,16 @@ _HOST_NETWORK_PODS = 8
 def shortages(inventory: Inventory) -> Iterator[Finding]:
     """Compares the pod limit of each node that runs the plugin with the addresses of its instance type."""
     daemon_sets = inventory.indexes.objects_by_name("apps", "DaemonSet", "kube-system") or {}
-    agent = daemon_sets.get(_AGENT)
+    agent = daemon_sets.get(AGENT)
     if not agent:
         return
 
     spec = agent["spec"]["template"]["spec"]
-    settings = _settings(spec)
-    if "true" in settings:
+    has_more = has_more_addresses(spec)
+    if has_more:
         yield Finding.not_applicable(agent, "the instance type does not limit its addresses")
         return
-    if settings - {"false"}:
+    if has_more is None:
         yield Finding.skipped(agent, "it is not known whether it uses prefix delegation")
         return
 
@@ -86,13 +86,15 @@ def max_pods(instance_type: str) -> int | None:
     return None
 
 
-def _settings(spec: Object) -> set[str]:
-    """Returns the values of `_MORE_ADDRESSES`. One that comes from another object is an empty string."""
-    values = set()
-    for container in spec["containers"]:
-        if container.get("envFrom"):
-            values.add("")
-        for variable in container.get("env") or ():
-            if variable["name"] in _MORE_ADDRESSES:
-                values.add(variable.get("value", "").lower())
-    return values
+def has_more_addresses(pod_spec: Object) -> bool | None:
+    """Whether the agent has more addresses than the secondary ones of its node; None if its spec does not show that."""
+    containers = pod_spec["containers"]
+    agent = next((c for c in containers if c.get("name") == AGENT), containers[0])
+    variables = {entry["name"]: entry.get("value") for entry in agent.get("env") or ()}
+    values = {str(variables.get(name, "false")).lower() for name in _MORE_ADDRESSES}
+
+    if "true" in values:
+        return True
+    if values != {"false"} or agent.get("envFrom"):  # a value comes from another object
+        return None
+    return False

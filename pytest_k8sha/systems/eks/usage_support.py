@@ -12,16 +12,14 @@ from pytest_k8sha.clusters.usage.model import BY_NODE, Peaks
 from pytest_k8sha.clusters.usage.support import AddressFailure, NodeAddresses, Query, UsageSupport
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.kubernetes.owners import owner_of
-from pytest_k8sha.systems.eks.pod_addresses import max_pods
+from pytest_k8sha.systems.eks.pod_addresses import AGENT, has_more_addresses, max_pods
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
 
-AGENT = "aws-node"
 MAX_ADDRESSES = "vpc-cni-max-addresses"
 SUBNET_FAILURES = "vpc-cni-subnet-failures"
 
-_OTHER_ADDRESS_SOURCES = ("ENABLE_PREFIX_DELEGATION", "ENABLE_IPv6", "ENABLE_POD_ENI")
 _AGENTS_IN_MAX_PODS = 2
 """The published number of pods includes two on the host network."""
 
@@ -59,13 +57,7 @@ def _assigns_single_addresses(pod: Object) -> bool:
     if not name_of(pod).startswith(AGENT) or owner_of(pod).get("name") != AGENT:
         return False
 
-    containers = pod["spec"]["containers"]
-    container = next((c for c in containers if c.get("name") == AGENT), containers[0])
-    if container.get("envFrom"):
-        return False
-
-    values = {entry["name"]: entry.get("value") for entry in container.get("env") or ()}
-    return all(str(values.get(name, "false")).lower() == "false" for name in _OTHER_ADDRESS_SOURCES)
+    return has_more_addresses(pod["spec"]) is False
 
 
 def _addresses_of(instance_type: str) -> int:

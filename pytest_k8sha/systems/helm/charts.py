@@ -18,7 +18,7 @@ from pytest_k8sha.core.settings import DEFAULT_KUBERNETES
 from pytest_k8sha.extension import DeploymentTool, Lazy, PackageFormat, annotations_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.discovery import Requests
+    from pytest_k8sha.clusters.kube.discovery import Kind, Requests
     from pytest_k8sha.core.fix import Change
     from pytest_k8sha.core.kubernetes.objects import Object
 
@@ -100,11 +100,17 @@ def _capabilities(client: Requests) -> tuple[str, set[str]]:
     """Returns the Kubernetes version and the APIs of a cluster, for ``.Capabilities``."""
     # An operator or kubectl may have installed CRDs since the last discovery.
     client.discovery.forget()
-    kinds = client.discovery.kinds
-    apis = {kind.api_version for kind in kinds} | {
-        f"{kind.api_version}/{kind.kind}" for kind in kinds if kind.kind
-    }
-    return client.get("/version")["gitVersion"], apis
+    return client.get("/version")["gitVersion"], api_versions(client.discovery.kinds)
+
+
+def api_versions(kinds: Iterable[Kind]) -> set[str]:
+    """Returns ``.Capabilities.APIVersions`` for a cluster that serves these kinds."""
+    apis = set()
+    for kind in kinds:
+        apis.add(kind.api_version)
+        if kind.kind:
+            apis.add(f"{kind.api_version}/{kind.kind}")
+    return apis
 
 
 def _defined_apis(objects: Iterable[Object]) -> set[str]:

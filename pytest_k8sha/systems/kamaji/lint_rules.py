@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 from ipaddress import ip_address, ip_network
 
-from pytest_k8sha.core.kubernetes.flags import flag_values
+from pytest_k8sha.core.kubernetes.flags import parse_flags
 from pytest_k8sha.extension import Finding, LintRules, Object, Scope, lint_rule, name_of, value_at
 from pytest_k8sha.rules.lint.declarations import by_kind
 from pytest_k8sha.rules.lint.for_systems.guest_rules import (
@@ -76,7 +76,11 @@ def _shared_data(control_plane: Object, scope: Scope) -> Iterator[Finding]:
 @lint_rule(NOT_CONFINED, kinds=[CONTROL_PLANE])
 def _authorization(control_plane: Object, _: Scope) -> Iterator[Finding]:
     path = "spec.controlPlane.deployment.extraArgs.apiServer"
-    modes = flag_values(value_at(control_plane, path) or [], "--authorization-mode")
+    flags = parse_flags(value_at(control_plane, path) or [])
+    # Kamaji sorts the arguments, so a value must follow an equals sign.
+    modes = [
+        flag.value for flag in flags if flag.name == "--authorization-mode" and flag.has_equals_sign
+    ]
     if any("AlwaysAllow" in value for value in modes):
         message = (
             "with the authorization mode AlwaysAllow, every user of the guest is its administrator"

@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.objects import group_of, value_at
+from pytest_k8sha.core.kubernetes.autoscalers import scale_target
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.whatif.change.effects import harmful
 from pytest_k8sha.whatif.change.manifests import Key
 from pytest_k8sha.whatif.change.releases import Upgrade, release_of
@@ -32,10 +33,10 @@ def autoscalers(objects: Mapping[Key, Object]) -> dict[Key, Object]:
         if key.kind != "HorizontalPodAutoscaler":
             continue
 
-        target = value_at(obj, "spec.scaleTargetRef")
-        if isinstance(target, dict):
-            group = group_of(target) or "apps"
-            workload = Key(group, str(target.get("kind")), key.namespace, str(target.get("name")))
+        target = scale_target(obj)
+        if target.name:
+            group = target.api_version.rpartition("/")[0] or "apps"
+            workload = Key(group, target.kind, key.namespace, target.name)
             result[workload] = obj
     return result
 

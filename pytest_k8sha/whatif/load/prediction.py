@@ -7,7 +7,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.model import ObjectRef, Purpose
+from pytest_k8sha.core.kubernetes.autoscalers import scale_target
+from pytest_k8sha.core.model import Purpose
 from pytest_k8sha.rules.workloads.purposes import purposes
 from pytest_k8sha.whatif.load import autoscaling
 from pytest_k8sha.whatif.load.autoscaling import ScaleUp
@@ -83,9 +84,7 @@ class Prediction:
 
     def _read_autoscalers(self) -> None:
         for autoscaler in self.source.snapshot["horizontalpodautoscalers.autoscaling"]:
-            target = autoscaler["spec"]["scaleTargetRef"]
-            namespace = autoscaler["metadata"]["namespace"]
-            workload = str(ObjectRef(target["kind"], target["name"], namespace))
+            workload = str(scale_target(autoscaler))
             if workload in self.usage:
                 self._scale_ups[workload] = autoscaling.scale_up(autoscaler, self.usage[workload])
                 self.minimum_replicas[workload] = autoscaler["spec"].get("minReplicas") or 1

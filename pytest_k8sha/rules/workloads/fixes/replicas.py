@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.fix import Change, Fix
+from pytest_k8sha.core.kubernetes.autoscalers import scale_target
 from pytest_k8sha.core.kubernetes.disruption_budgets import desired_healthy
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.core.kubernetes.rollouts import max_unavailable, uses_recreate
@@ -197,11 +198,7 @@ def fix_autoscaler(planner: Planner, result: Finding) -> Fix | None:
         return None
 
     scaler = planner.object(result)
-    target = scaler["spec"]["scaleTargetRef"]
-    namespace = scaler["metadata"]["namespace"]
-    workload = planner.inventory.indexes.by_name.get(
-        f"{target['kind']} {namespace}/{target['name']}"
-    )
+    workload = planner.inventory.indexes.by_name.get(str(scale_target(scaler)))
     return scale_up(planner, workload) if workload else None
 
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.autoscalers import scale_target
 from pytest_k8sha.core.kubernetes.conditions import conditions_of
 from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
@@ -154,8 +155,8 @@ def _shared_target_problems(scaler: Object, competing: list[str]) -> Iterator[Fi
 
 def _target(scaler: Object) -> tuple[str, ...]:
     """Returns the namespace, kind and name of the object that an autoscaler scales."""
-    target = (scaler.get("spec") or {}).get("scaleTargetRef") or {}
-    return scaler["metadata"].get("namespace", ""), target.get("kind", ""), target.get("name", "")
+    target = scale_target(scaler)
+    return target.namespace, target.kind, target.name
 
 
 IDLE = {

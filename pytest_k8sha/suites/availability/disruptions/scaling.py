@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.finding import Subject
+from pytest_k8sha.core.kubernetes.autoscalers import scale_target
 from pytest_k8sha.core.kubernetes.conditions import condition
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.core.safety.free_text import redact_text
@@ -204,11 +205,7 @@ def _with_full_load(judge: Judge, autoscalers: list[Scaled], traffic: Traffic) -
 def _testable(judge: Judge, inventory: Inventory) -> Iterator[Scaled]:
     """Yields the autoscalers that scale on CPU and whose workload has a Service. Reports the others."""
     for scaler in inventory.autoscalers:
-        target = scaler["spec"]["scaleTargetRef"]
-        meta = scaler["metadata"]
-        workload = inventory.indexes.by_name.get(
-            f"{target['kind']} {meta['namespace']}/{target['name']}"
-        )
+        workload = inventory.indexes.by_name.get(str(scale_target(scaler)))
         frontend = next(iter(service_frontends.of(inventory, workload)), None) if workload else None
         if not _cpu_targets(scaler):
             judge.skipped(

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.core.kubernetes.autoscalers import scale_target
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
@@ -110,8 +111,8 @@ def _counts_at_largest_scale(cluster: Cluster, namespace: str) -> Counter[str]:
     current = cluster.snapshot.current
     max_replicas = {}
     for autoscaler in current("autoscaling/v2", "HorizontalPodAutoscaler", namespace):
-        target = autoscaler["spec"]["scaleTargetRef"]
-        max_replicas[target["kind"], target["name"]] = autoscaler["spec"]["maxReplicas"]
+        target = scale_target(autoscaler)
+        max_replicas[target.kind, target.name] = autoscaler["spec"]["maxReplicas"]
 
     counts: Counter[str] = Counter()
     for kind in ("Deployment", "StatefulSet"):

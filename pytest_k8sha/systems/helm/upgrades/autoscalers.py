@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.autoscalers import scale_target
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.systems.helm.upgrades.steps import Step, StepName
 from pytest_k8sha.whatif.change.manifests import Key
@@ -29,8 +30,8 @@ def targets(state: State) -> dict[Key, Object]:
     workloads = state.workloads()
     autoscalers = {}
     for key, autoscaler in state.of_release("HorizontalPodAutoscaler").items():
-        reference = autoscaler["spec"]["scaleTargetRef"]
-        target = Key("apps", reference["kind"], key.namespace, reference["name"])
+        reference = scale_target(autoscaler)
+        target = Key("apps", reference.kind, key.namespace, reference.name)
         # An autoscaler leaves a workload without replicas alone.
         if value_at(workloads.get(target), "spec.replicas"):
             autoscalers[target] = autoscaler

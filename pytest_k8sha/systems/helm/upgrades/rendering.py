@@ -12,6 +12,7 @@ from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.runtime import processes
+from pytest_k8sha.systems.helm.charts import api_versions
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
@@ -89,9 +90,7 @@ def render(
     added_apis: tuple[str, ...] = (),
 ) -> Rendering:
     """Renders a chart for the runner's release, for a cluster that serves these kinds."""
-    apis = set(added_apis)
-    for kind in kinds:
-        apis |= {kind.api_version, f"{kind.api_version}/{kind.kind}"}
+    apis = {*api_versions(kinds), *added_apis}
 
     options = commands.options(
         namespace=runner.namespace,
