@@ -148,7 +148,10 @@ NAMES = {
         "PATIENCE": "RESPONSE_GRACE",
     },
     "cli.project.repository": {"Manifest": "core.kubernetes.objects:Object"},
-    "clusters.capabilities": {"PATIENCE": "RETRY_TIMEOUT"},
+    "clusters.capabilities": {
+        "ZONE": "core.kubernetes.well_known_labels:ZONE",
+        "PATIENCE": "RETRY_TIMEOUT",
+    },
     "clusters.verbs.port_forward": {"PATIENCE": "CONNECT_TIMEOUT"},
     "clusters.verbs.conditions": {"is_outdated": "core.kubernetes.conditions:is_outdated"},
     "clusters.verbs.images": {"repository": "_compat.functions:repository"},
@@ -289,6 +292,7 @@ NAMES = {
         "VIRTUAL_ADDRESS": "systems.keepalived.text_formats:VIRTUAL_ADDRESS",
         "DNS_RECORD": "systems.external_dns.lint_rules:DNS_RECORD",
     },
+    "rules.lint.tenants.peers": {"NAME_LABEL": "core.kubernetes.well_known_labels:NAMESPACE_NAME"},
     "rules.lint.tenants.rules": {
         "NOT_ENFORCED": "rules.lint.tenants.limits:NOT_ENFORCED",
         "PEERS": "rules.lint.tenants.peers:PEERS",
@@ -812,6 +816,9 @@ NAMES = {
         "judge_leavings": "judge_leftover_data",
     },
     "suites.undo_handlers": {"MESH": "clusters.cleanup.undo_names:MESH"},
+    "systems.gateway_api.objects": {
+        "NAME_LABEL": "core.kubernetes.well_known_labels:NAMESPACE_NAME"
+    },
     "systems.gateway_api.references": {"ACROSS_NAMESPACES": "_compat.constants:ACROSS_NAMESPACES"},
     "systems.gateway_api.route_host_checks": {"Object": "core.kubernetes.objects:Object"},
     "systems.alertmanager.checks": {"judge_told": "judge_notifications"},
@@ -890,8 +897,10 @@ NAMES = {
     },
     "systems.haproxy.example.service": {"Shelf": "ConfigMapRecords"},
     "systems.haproxy.example.write_lease": {"Door": "WriteBarrier", "Right": "WriteLease"},
+    "systems.calico.bgp_rules": {"OLD_ROLE": "core.kubernetes.well_known_labels:MASTER"},
     "systems.calico.policy_rules": {"END_FIELDS": "ENTITY_FIELDS"},
     "systems.kind.node_processes": {"Inside": "NodeProcesses"},
+    "systems.kind.options": {"ZONE": "core.kubernetes.well_known_labels:ZONE"},
     "systems.kind.preflight": {
         "demand": "require_prerequisites",
         "Need": "clusters.providers.base:Prerequisite",
@@ -973,6 +982,7 @@ NAMES = {
         "OBJECTS": "rules.tenancy.failure_state.object_reader:OBJECTS",
     },
     "rules.tenancy.escape_pods": {
+        "HOST": "core.kubernetes.well_known_labels:HOSTNAME",
         "PATIENCE": "REQUEST_TIMEOUT",
         "started": "core.kubernetes.pod_status:has_started",
     },
@@ -1045,6 +1055,9 @@ NAMES = {
         "leave": "probe_egress_at_start",
     },
     "rules.tenancy.network.pod_facts": {"of_port": "rules.tenancy.network.resolvers:of_port"},
+    "rules.tenancy.network.policy": {
+        "NAME_LABEL": "core.kubernetes.well_known_labels:NAMESPACE_NAME"
+    },
     "rules.tenancy.network.policy_gaps": {
         "Door": "RuleRequirement",
         "Look": "LabelSet",
@@ -1062,6 +1075,7 @@ NAMES = {
         "is_for_everybody": "rules.tenancy.network.kubernetes_steps:is_for_everybody"
     },
     "suites.tenancy.network_isolation.survey": {
+        "CONTROL_PLANE": "core.kubernetes.well_known_labels:CONTROL_PLANE",
         "invite": "create_visitor_namespaces",
         "lift": "allow_all",
         "names": "dns_connections",
@@ -1107,6 +1121,10 @@ NAMES = {
     "whatif.scenarios": {
         "UNIFORM_POOL_LABELS": "rules.workloads.node_pools.generations:UNIFORM_POOL_LABELS"
     },
+    "whatif.upgrade.node_labels": {
+        "CONTROL_PLANE": "core.kubernetes.well_known_labels:CONTROL_PLANE",
+        "MASTER": "core.kubernetes.well_known_labels:MASTER",
+    },
     "whatif.upgrade.plan": {
         "kubelet_minor": "core.kubernetes.versions:kubelet_minor",
         "subject_of": "rules.workloads.objects:display_name",
@@ -1116,7 +1134,13 @@ NAMES = {
         "COMPARED": "rules.workloads.pod_placement.spread_remedies:COMPARED",
         "wishes": "spread_constraints",
     },
-    "rules.workloads.admission.webhooks": {"Object": "core.kubernetes.objects:Object"},
+    "rules.workloads.admission.admission_requests": {
+        "NAME_LABEL": "core.kubernetes.well_known_labels:NAMESPACE_NAME"
+    },
+    "rules.workloads.admission.webhooks": {
+        "NAME_LABEL": "core.kubernetes.well_known_labels:NAMESPACE_NAME",
+        "Object": "core.kubernetes.objects:Object",
+    },
     "rules.workloads.state": {"program_of": "core.kubernetes.image_names:program_of"},
     "rules.workloads.unmanaged_pods": {"groups": "_compat.functions:unmanaged_groups"},
     "rules.workloads.cluster_nodes.node_roles": {
@@ -1184,6 +1208,9 @@ NAMES = {
         "DAY": "core.durations:DAY",
     },
     "rules.workloads.model": {
+        "CONTROL_PLANE": "core.kubernetes.well_known_labels:CONTROL_PLANE",
+        "ZONE": "core.kubernetes.well_known_labels:ZONE",
+        "HOST": "core.kubernetes.well_known_labels:HOSTNAME",
         "RuleResult": "_compat.results:RuleResult",
         "Seen": "_compat.results:RuleResult",
         "report": "_compat.results:report",

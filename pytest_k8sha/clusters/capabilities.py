@@ -40,13 +40,13 @@ from pytest_k8sha.core.errors import (
     WaitTimeout,
 )
 from pytest_k8sha.core.kubernetes.node_status import is_cordoned
+from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
 
-ZONE = "topology.kubernetes.io/zone"
 ANNOTATION_COPY_OF = "k8sha.dev/copy-of"
 _AT_LEAST = re.compile(r"(nodes|zones|members)>=(\d+)")
 _WORD = re.compile(r"(api|kind|any|nodes|faults|can|audit|admission|etcd|storage):.+|metrics")

@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes import pod_resources, quantity
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.rules.workloads.cluster_nodes.new_nodes import NewNodes
-from pytest_k8sha.rules.workloads.model import HOST, ZONE
 from pytest_k8sha.whatif import unschedulable
 from pytest_k8sha.whatif.outcomes import CAPACITY, Cause, ScenarioOutcome, Shortage
 from pytest_k8sha.whatif.replicas import Replica, accepts
@@ -35,7 +35,7 @@ _CONTESTED = {CAPACITY, "host-port"}
 
 def renamed(node: Object, name: str) -> Object:
     """Returns a node of the same pool, zone and size as ``node``, with another name."""
-    identity = {name_of(node), labels_of(node).get(HOST)}
+    identity = {name_of(node), labels_of(node).get(HOSTNAME)}
     labels = {key: name if value in identity else value for key, value in labels_of(node).items()}
     spec = {key: value_at(node, f"spec.{key}") for key in ("taints", "unschedulable")}
     status = {"allocatable": value_at(node, "status.allocatable") or {}}
@@ -316,7 +316,7 @@ class Capacity:
             return ""
 
         for name, autoscaler in self._new_nodes.autoscalers.by_name.items():
-            growth = autoscaler.growth(spec, ZONE if zones else HOST, zones, 1)
+            growth = autoscaler.growth(spec, ZONE if zones else HOSTNAME, zones, 1)
             if growth.domains or growth.possibly or (helps and autoscaler.has_unknown_groups):
                 return f"{name} may add nodes"
         return ""

@@ -21,10 +21,11 @@ from pytest_k8sha.core.kubernetes.objects import (
 )
 from pytest_k8sha.core.kubernetes.owners import is_mirror_pod, owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
+from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads import operators, owners, unmanaged_pods
 from pytest_k8sha.rules.workloads.cluster_nodes import node_bound_pods
-from pytest_k8sha.rules.workloads.model import ZONE, Inventory, Workload
+from pytest_k8sha.rules.workloads.model import Inventory, Workload
 from pytest_k8sha.rules.workloads.scheduler import volumes
 from pytest_k8sha.rules.workloads.workload import KINDS
 from pytest_k8sha.whatif.control_plane import ControlPlane

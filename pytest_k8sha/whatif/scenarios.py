@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Literal
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
+from pytest_k8sha.core.kubernetes.well_known_labels import BETA_ZONE, REGION, ZONE
 from pytest_k8sha.core.model import LABEL_KEY
-from pytest_k8sha.rules.workloads.model import ZONE
 from pytest_k8sha.rules.workloads.node_pools.generations import POOL_LABELS
 from pytest_k8sha.whatif.outcomes import Scenario
 
@@ -19,8 +19,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
 
 _ALIASES = {
-    "zone": (ZONE, "failure-domain.beta.kubernetes.io/zone"),
-    "region": ("topology.kubernetes.io/region",),
+    "zone": (ZONE, BETA_ZONE),
+    "region": (REGION,),
     "pool": POOL_LABELS,
 }
 

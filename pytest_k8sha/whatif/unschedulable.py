@@ -7,7 +7,7 @@ from collections.abc import Set as AbstractSet
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes import node_affinity
-from pytest_k8sha.rules.workloads.model import HOST, ZONE
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.whatif.outcomes import CAPACITY, Cause
 
 if TYPE_CHECKING:
@@ -57,7 +57,7 @@ def explain(source: Source, replica: Replica, message: str, unavailable: Abstrac
 
 def _unpin(spec: Object, *, has_volumes: bool) -> str:
     """Returns the remedy for a pod that selects one node or zone by name; empty for any other pod."""
-    pin = node_affinity.only_value(spec, {ZONE, HOST, node_affinity.NODE_NAME})
+    pin = node_affinity.only_value(spec, {ZONE, HOSTNAME, node_affinity.NODE_NAME})
     if not pin:
         return ""
 

@@ -6,8 +6,9 @@ import copy
 from typing import Any
 
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
+from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 NAMESPACE = "shop"
 
@@ -53,7 +54,7 @@ def nodes(count: int = 3, zones: int = 3) -> list[dict[str, Any]]:
         {
             "metadata": {
                 "name": f"node-{n}",
-                "labels": {HOST: f"node-{n}", ZONE: f"zone-{n % zones}"},
+                "labels": {HOSTNAME: f"node-{n}", ZONE: f"zone-{n % zones}"},
             }
         }
         for n in range(count)

@@ -15,6 +15,7 @@ from pytest_k8sha.core.add_ons import IgnoredMetadata
 from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, labels_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.core.registry import ExtensionPoint
 
 METADATA = (
@@ -260,7 +261,7 @@ def normal(obj: Mapping[str, Any]) -> Object:
 
     if kind == "Namespace":
         normalized.pop("spec", None)  # it holds the finalizers of the cluster alone
-        _drop(meta, "labels", ("kubernetes.io/metadata.name",))
+        _drop(meta, "labels", (NAMESPACE_NAME,))
 
     if kind == "ServiceAccount":
         # Those that the cluster generates; others belong to a user, such as the credentials of a pipeline.

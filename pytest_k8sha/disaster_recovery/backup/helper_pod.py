@@ -13,6 +13,7 @@ from pytest_k8sha.clusters.kube.streaming.execute import Executed, execute
 from pytest_k8sha.core.errors import ApiError, Inconclusive
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.kubernetes.quantity import parse
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.model import nonce
 
 if TYPE_CHECKING:
@@ -69,7 +70,7 @@ def manifest(
         for n, claim in enumerate(claims.values())
     ]
     if node:
-        kept["nodeSelector"] = {"kubernetes.io/hostname": node}
+        kept["nodeSelector"] = {HOSTNAME: node}
 
     settings = {**kept, "automountServiceAccountToken": False, "terminationGracePeriodSeconds": 1}
     contents = {"containers": [helper], "volumes": [*volumes, {"name": "home", "emptyDir": {}}]}

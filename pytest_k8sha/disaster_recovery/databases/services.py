@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import controller
+from pytest_k8sha.core.kubernetes.well_known_labels import SERVICE_NAME
 from pytest_k8sha.core.wait import wait_at_most
 
 if TYPE_CHECKING:
@@ -235,7 +236,7 @@ def _by_address(pods: Sequence[Object]) -> dict[str, str]:
 
 
 def _slices_of(name: str, slices: Sequence[Object]) -> list[Object]:
-    return [item for item in slices if labels_of(item).get("kubernetes.io/service-name") == name]
+    return [item for item in slices if labels_of(item).get(SERVICE_NAME) == name]
 
 
 def _addresses(name: str, services: Sequence[Object], slices: Sequence[Object]) -> set[str]:

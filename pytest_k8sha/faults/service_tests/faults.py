@@ -18,6 +18,7 @@ from pytest_k8sha.core.errors import (
 )
 from pytest_k8sha.core.kubernetes.pod_status import container_statuses, is_serving, is_terminated
 from pytest_k8sha.core.kubernetes.quantity import parse
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.faults.chaos.faults import node_fault, pod_fault
@@ -32,7 +33,6 @@ from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.rules.tenancy.network.probing import probe_pods
 from pytest_k8sha.rules.tenancy.resource_usage.cpu_usage import Meter, meter
 from pytest_k8sha.rules.workloads.cluster_nodes.node_roles import is_control_plane
-from pytest_k8sha.rules.workloads.model import ZONE
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -250,7 +250,7 @@ class WorkloadFaults:
     def _burner(self, name: str, namespace: str, image: str, resources: Object) -> Object:
         node = self.cluster.resource("v1", "Node").get(name)
         threads = max(1, round(parse(node["status"]["allocatable"]["cpu"])))
-        host = node["metadata"]["labels"][escape_pods.HOST]
+        host = node["metadata"]["labels"][HOSTNAME]
         pod = probe_pods.pod_of(nonce("flood"), {}, host, image, (probe_pods.CONTROL,))
         pod["metadata"]["namespace"] = namespace
         pod["spec"]["tolerations"] = [{"operator": "Exists"}]

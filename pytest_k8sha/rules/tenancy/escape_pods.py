@@ -16,6 +16,7 @@ from pytest_k8sha.clusters.helper_pods import create as create
 from pytest_k8sha.clusters.kube.streaming.execute import Executed, execute
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.rules.tenancy import pod_variants
@@ -53,8 +54,6 @@ RESOURCES: Mapping[str, Any] = {
 PROGRAMS = ("agnhost", "/agnhost")
 """The locations of the agnhost binary: on the PATH or, in the published image, in the root directory."""
 
-HOST = "kubernetes.io/hostname"
-
 
 def pod(
     tenant: Tenant,
@@ -77,7 +76,7 @@ def pod(
         **(container or {}),
     }
     if node:
-        spec["nodeSelector"] = {HOST: node}
+        spec["nodeSelector"] = {HOSTNAME: node}
 
     manifest = pod_variants.pod(tenant, name=nonce("run"), containers=[main_container], **spec)
     manifest["spec"] = pod_ids.admissible(manifest["spec"], tenant.cluster)

@@ -18,6 +18,7 @@ from pytest_k8sha.core.kubernetes.objects import Object, labels_of, value_at
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
 from pytest_k8sha.core.kubernetes.rollouts import uses_recreate
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.rules.workloads.indexes import Contents, Indexes
 from pytest_k8sha.rules.workloads.objects import age, newest, subject
 from pytest_k8sha.rules.workloads.results import require
@@ -32,7 +33,7 @@ from pytest_k8sha.rules.workloads.state import (
 from pytest_k8sha.rules.workloads.workload import Workload, ports_of, role_of
 
 __all__ = [
-    "ALONE", "CONTROL_PLANE", "HOST", "OBSERVED", "SINGLE_WORKER", "ZONE",
+    "ALONE", "OBSERVED", "SINGLE_WORKER",
     "Indexes", "Inventory", "Object", "Workload",
     "age", "budget_selects", "controller", "is_ready", "is_serving", "is_terminated", "require", "subject",
 ]  # fmt: skip
@@ -41,9 +42,6 @@ T = TypeVar("T")
 
 _METRICS_SERVICE = re.compile(r"-metrics(-service)?$")
 
-HOST = "kubernetes.io/hostname"
-ZONE = "topology.kubernetes.io/zone"
-CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 
 ALONE = "one replica with strategy Recreate that gets no requests: a worker that must not run twice"
 """Why some rules do not apply to a workload that `Inventory.must_run_alone`."""
@@ -332,7 +330,7 @@ class Inventory(Contents):
 
 def _domain(node: Object, key: str) -> str:
     """Returns the value of a node's topology label, or the node's name for the hostname label. Empty if it has none."""
-    name = str(node["metadata"]["name"]) if key == HOST else ""
+    name = str(node["metadata"]["name"]) if key == HOSTNAME else ""
     return str(labels_of(node).get(key) or name)
 
 

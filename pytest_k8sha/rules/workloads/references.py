@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.kubernetes.selectors import text
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import remedies, unmanaged_pods
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
@@ -18,7 +19,7 @@ from pytest_k8sha.rules.workloads.fixes import replicas as replica_fixes
 from pytest_k8sha.rules.workloads.fixes import services as service_fixes
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.manifests import Manifests, unknown_services
-from pytest_k8sha.rules.workloads.model import HOST, SINGLE_WORKER, Inventory, Workload
+from pytest_k8sha.rules.workloads.model import SINGLE_WORKER, Inventory, Workload
 from pytest_k8sha.rules.workloads.networking.selector_targets import selectors
 from pytest_k8sha.rules.workloads.pod_placement.confinement import POD, confinement
 from pytest_k8sha.rules.workloads.results import require
@@ -228,7 +229,7 @@ def _lists_peers(inventory: Inventory, service: Object) -> bool:
 
 def _precondition(topology: Topology, workload: Workload, least: int) -> str:
     """The end of a remedy, if more replicas would not start or would all run on one node."""
-    cause = None if workload.operator else confinement(topology, workload, HOST)
+    cause = None if workload.operator else confinement(topology, workload, HOSTNAME)
     if cause and not cause.scalable and cause.field != f"{POD}.volumes":
         return f"; but first {cause.remedy}, as {cause.reason}"
 

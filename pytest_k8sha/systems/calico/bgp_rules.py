@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from ipaddress import ip_address, ip_network
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.well_known_labels import MASTER
 from pytest_k8sha.extension import (
     FieldPath,
     annotations_of,
@@ -38,7 +39,6 @@ ADVERTISED = ("serviceClusterIPs", "serviceExternalIPs", "serviceLoadBalancerIPs
 MESH_ONLY = ("nodeMeshPassword", "nodeMeshMaxRestartTime")
 DEFAULT_ONLY = ("nodeToNodeMeshEnabled", "asNumber", *ADVERTISED, *MESH_ONLY)
 EXCLUSIVE = (("node", "nodeSelector"), ("peerIP", "peerSelector"), ("asNumber", "peerSelector"))
-OLD_ROLE = "node-role.kubernetes.io/master"
 
 
 @lint_rule(REJECTED, NO_EFFECT, NO_ROUTES, kinds=[(group, "BGPConfiguration") for group in GROUPS])
@@ -159,8 +159,8 @@ def _node_selection_mistakes(spec: Object, at: FieldPath, scope: Scope) -> Itera
             message = f"{field} {selector} selects no node, so there is no session"
             remedy = "select a label that the nodes have"
             yield NO_ROUTES.failed(f"selects-no-node:{field}", at / field, message, remedy)
-        elif not is_cluster(scope) and OLD_ROLE in selector:
-            message = f"kubeadm removes the label {OLD_ROLE} when it upgrades a cluster to 1.24"
+        elif not is_cluster(scope) and MASTER in selector:
+            message = f"kubeadm removes the label {MASTER} when it upgrades a cluster to 1.24"
             remedy = "use a label of your own"
             yield NO_ROUTES.failed(f"removed-label:{field}", at / field, message, remedy, "warning")
         elif field == "peerSelector" and len(nodes) > 1 and count == 1 and _is_only_source(scope):

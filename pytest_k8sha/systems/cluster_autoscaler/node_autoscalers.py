@@ -9,11 +9,11 @@ from functools import cached_property
 from typing import Any
 
 from pytest_k8sha.core.kubernetes import node_affinity, taints
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.extension import Finding, NodeAutoscaler, Object, annotations_of
 from pytest_k8sha.rules.workloads.cluster_nodes import node_roles
 from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import Growth
-from pytest_k8sha.rules.workloads.model import HOST
 
 STATUS = "cluster-autoscaler-status"
 TO_BE_DELETED = "ToBeDeletedByClusterAutoscaler"
@@ -82,10 +82,10 @@ class ClusterAutoscaler(NodeAutoscaler):
             reason = "the node groups of Cluster Autoscaler are at their maxSize"
             return Growth(reason=reason if self.groups else "")
 
-        if key != HOST:
+        if key != HOSTNAME:
             # Non-empty groups are assumed to cover their topology domains already.
             groups = [group for group in groups if not group.size]
-        if node_affinity.only_value(pod, {key, HOST, node_affinity.NODE_NAME}) or not groups:
+        if node_affinity.only_value(pod, {key, HOSTNAME, node_affinity.NODE_NAME}) or not groups:
             return Growth()
 
         spare = [group.max_size - group.size for group in self.groups if group.size]
@@ -95,7 +95,7 @@ class ClusterAutoscaler(NodeAutoscaler):
             taints.admits(node, tolerations) and node_affinity.matches(pod, node)
             for node in workers
         ]
-        if not (key == HOST and any(accepted) and spare):
+        if not (key == HOSTNAME and any(accepted) and spare):
             is_certain = False
         elif all(accepted):
             is_certain = sum(spare) >= needed

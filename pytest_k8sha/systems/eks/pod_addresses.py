@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes import quantity
 from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
+from pytest_k8sha.core.kubernetes.well_known_labels import INSTANCE_TYPE
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.extension import Finding, Object
 
@@ -50,7 +51,7 @@ def shortages(inventory: Inventory) -> Iterator[Finding]:
     short = set()
     for name in inventory.node_filters.feasible(spec, only_schedulable=True):
         node = inventory.node_filters.nodes[name]
-        instance_type = labels_of(node).get("node.kubernetes.io/instance-type", "unknown")
+        instance_type = labels_of(node).get(INSTANCE_TYPE, "unknown")
         limit = max_pods(instance_type)
         if not limit:
             unknown.add(instance_type)

@@ -12,6 +12,7 @@ from pytest_k8sha.clusters.usage.model import BY_NODE, Peaks
 from pytest_k8sha.clusters.usage.support import AddressFailure, NodeAddresses, Query, UsageSupport
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.well_known_labels import INSTANCE_TYPE
 from pytest_k8sha.systems.eks.pod_addresses import AGENT, has_more_addresses, max_pods
 
 if TYPE_CHECKING:
@@ -38,7 +39,7 @@ def node_addresses(node: Object, pods: Sequence[Object], peaks: Peaks) -> NodeAd
     if not any(map(_assigns_single_addresses, pods)):
         return None
 
-    instance_type = labels_of(node).get("node.kubernetes.io/instance-type", "")
+    instance_type = labels_of(node).get(INSTANCE_TYPE, "")
     measured = next(iter(peaks.of_node(MAX_ADDRESSES, node)), None)
     limit = int(measured or _addresses_of(instance_type))
     if not limit:

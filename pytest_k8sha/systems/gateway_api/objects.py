@@ -13,6 +13,7 @@ from functools import cached_property
 from typing import Any
 
 from pytest_k8sha.core.kubernetes.selectors import text
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.extension import ApiError, Finding, Inconclusive, Object, ObjectRef, selects
 from pytest_k8sha.rules.workloads.model import subject
 
@@ -29,8 +30,6 @@ ROUTES_BY_PROTOCOL = {
     "UDP": ("UDPRoute",),
 }
 """A listener with an implementation-specific protocol may support any kind."""
-
-NAME_LABEL = "kubernetes.io/metadata.name"
 
 
 def mapping(value: object, *path: str) -> Object:
@@ -268,13 +267,13 @@ class GatewayObjects:
             return f"does not allow namespace {namespace} (from: {source})"
 
         selector = _selector(mapping(policy, "selector")) if "selector" in policy else None
-        labels = {NAME_LABEL: namespace}
+        labels = {NAMESPACE_NAME: namespace}
         keys = {
             *mapping(selector, "matchLabels"),
             *(e["key"] for e in mappings(selector or {}, "matchExpressions")),
         }
         # The Namespace may be unreadable, so it is read only if its name is not enough.
-        if keys - {NAME_LABEL}:
+        if keys - {NAMESPACE_NAME}:
             labels |= mapping(
                 self.find(Reference("", "Namespace", "", namespace)), "metadata", "labels"
             )

@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.kubernetes.flags import command_line, parse_flags
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.extension import NotEvaluated, annotations_of, labels_of, name_of, selects
 from pytest_k8sha.rules.tenancy.network.cluster_view import containers, tcp_ports
 from pytest_k8sha.rules.tenancy.network.conditions import (
@@ -141,7 +142,7 @@ def _undiscovered(view: ClusterView, config_map: Object, root: str) -> set[str]:
     if not selectors:
         return set()
 
-    labels = {name: {"kubernetes.io/metadata.name": name} for name in (root, *view.namespaces)}
+    labels = {name: {NAMESPACE_NAME: name} for name in (root, *view.namespaces)}
     for namespace in view.objects("", "Namespace"):
         if name_of(namespace) in labels:
             labels[name_of(namespace)].update(labels_of(namespace))

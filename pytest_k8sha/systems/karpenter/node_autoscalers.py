@@ -11,6 +11,12 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes import node_affinity, pod_resources, taints
 from pytest_k8sha.core.kubernetes.conditions import is_condition_false
 from pytest_k8sha.core.kubernetes.quantity import parse
+from pytest_k8sha.core.kubernetes.well_known_labels import (
+    ARCHITECTURE,
+    HOSTNAME,
+    INSTANCE_TYPE,
+    OPERATING_SYSTEM,
+)
 from pytest_k8sha.extension import (
     Finding,
     NodeAutoscaler,
@@ -20,7 +26,6 @@ from pytest_k8sha.extension import (
     labels_of,
 )
 from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import Growth
-from pytest_k8sha.rules.workloads.model import HOST
 from pytest_k8sha.systems.karpenter import launches
 
 GROUP = "karpenter.sh"
@@ -31,9 +36,9 @@ UNREGISTERED = "karpenter.sh/unregistered"
 DO_NOT_DISRUPT = "karpenter.sh/do-not-disrupt"
 
 PROVIDED_LABELS = (
-    "kubernetes.io/arch",
-    "kubernetes.io/os",
-    "node.kubernetes.io/instance-type",
+    ARCHITECTURE,
+    OPERATING_SYSTEM,
+    INSTANCE_TYPE,
     "topology.",
     "karpenter.",
     "eks.amazonaws.com/instance-",
@@ -128,7 +133,7 @@ class NodePool:
         requirements = [*of_pool, *of_term]
 
         without_label: dict[str, str] = {}
-        if key in {"kubernetes.io/hostname", node_affinity.NODE_NAME}:
+        if key in {HOSTNAME, node_affinity.NODE_NAME}:
             # A new node has a name, which no requirement can know.
             candidates = [{key: _ANY}]
         elif of_pool or key.startswith(PROVIDED_LABELS):
@@ -206,7 +211,7 @@ class Karpenter(NodeAutoscaler):
         if not pools:
             reasons = [f"{name} {refusal}" for name, refusal in refusals.items()]
             return Growth(reason="; ".join(reasons))
-        if key == HOST:
+        if key == HOSTNAME:
             return Growth(needed, f"Karpenter can add a node from {pools[0]}")
 
         current = set(self.inventory.domains_by_node(key).values())

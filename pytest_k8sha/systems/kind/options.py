@@ -15,12 +15,12 @@ from pydantic import (
     model_validator,
 )
 
+from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.systems.kind import kubeadm_timeout
 
 PROBE_IMAGE = "registry.k8s.io/e2e-test-images/agnhost:2.63.0"
 """The agnhost of Kubernetes 1.36 (kubernetes/test/utils/image/manifest.go)."""
 
-ZONE = "topology.kubernetes.io/zone"
 
 _CONTROLLERS = {
     "kind": "ClusterConfiguration",

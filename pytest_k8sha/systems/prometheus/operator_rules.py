@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.extension import FieldPath, ObjectRef, labels_of, selects, value_at
 from pytest_k8sha.systems.prometheus import GROUP, fields, rule_groups, scrape_rules
 from pytest_k8sha.systems.prometheus.fields import mappings
@@ -62,7 +63,7 @@ def why_not_selected(server: Object, obj: Object, scope: Scope) -> str:
     namespace_object = scope.by_name("", "Namespace").get(namespace)
     if namespace_object:
         # The API server adds this label to every Namespace, so a manifest need not have it.
-        labels = {"kubernetes.io/metadata.name": namespace, **labels_of(namespace_object)}
+        labels = {NAMESPACE_NAME: namespace, **labels_of(namespace_object)}
         if selects(namespace_selector, labels):
             return ""
         return f"the {prefix}NamespaceSelector of {name} excludes it"

@@ -6,8 +6,8 @@ import math
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
+from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.extension import Object, Problem, labels_of, name_of, value_at
-from pytest_k8sha.rules.workloads.model import ZONE
 from pytest_k8sha.systems.rook.fixes import DAEMONS, LOCATION
 
 DEVICE_CLASS = "device-class"

@@ -4,10 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
 from pytest_k8sha.rules.tenancy.network.evaluate import evaluate, is_port, judge, selects
-from pytest_k8sha.rules.tenancy.network.policy import NAME_LABEL, Policy
+
+if TYPE_CHECKING:
+    from pytest_k8sha.rules.tenancy.network.policy import Policy
 
 MANAGED_BY = "vcluster.loft.sh/managed-by"
 """The label of the guest's pods on the host. Its value is the name of the vcluster."""
@@ -81,7 +85,7 @@ class HostNetwork:
 
     def open(self) -> Iterator[Gap]:
         """Yields the directions in which the guest's pods are not isolated from other namespaces."""
-        stranger = Pod("stranger", Namespace("other", {NAME_LABEL: "other"}), _NO_ADDRESS)
+        stranger = Pod("stranger", Namespace("other", {NAMESPACE_NAME: "other"}), _NO_ADDRESS)
         remedy = (
             "set policies.networkPolicy.enabled: true, list the connections that the pods need under "
             "policies.networkPolicy.workload, and remove rules that allow every peer"

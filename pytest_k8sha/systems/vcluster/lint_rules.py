@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.selectors import required_labels
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.extension import (
     FieldPath,
@@ -156,7 +157,7 @@ def _connections(obj: Object, labels: dict[str, str], together: list[Object]) ->
     names = ((entry.spec.pod_selector.match_labels or {}).get(MANAGED_BY) for entry in policies)
     name = labels.get("release") or next(filter(None, names), "NAME")
     namespace = obj["metadata"]["namespace"]
-    home = Namespace(namespace, {policy.NAME_LABEL: namespace})
+    home = Namespace(namespace, {NAMESPACE_NAME: namespace})
     network = HostNetwork(name, home, {"release": name, **labels}, policies)
     for gap in (*network.blocked(), *network.open()):
         location = at(obj, "spec.egress" if gap.code.endswith("blocked") else "spec.podSelector")

@@ -21,6 +21,7 @@ from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS, DEFI
 from pytest_k8sha.core.errors import ApiError, KindNotServed
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.multicluster.drift import untracked
 from pytest_k8sha.rules.workloads.admission.admission_requests import Request
@@ -47,8 +48,6 @@ _FINALIZED = frozenset(
     {"PersistentVolumeClaim", "PersistentVolume", "Namespace", "CustomResourceDefinition", "Pod"}
 )
 """Their deletion waits for other objects, so the copy keeps them when a tool would recreate them."""
-_NAME = "kubernetes.io/metadata.name"
-"""The label that the API server adds to every namespace."""
 _PATCH_TYPES = {
     "strategic": "application/strategic-merge-patch+json",
     "merge": "application/merge-patch+json",
@@ -268,7 +267,7 @@ class Applier:
             return ""
 
         if key.kind == "Namespace" and not previous:
-            extra_labels = labels_of(live).keys() - {*labels_of(desired), _NAME}
+            extra_labels = labels_of(live).keys() - {*labels_of(desired), NAMESPACE_NAME}
             if extra_labels:
                 self.with_extra_fields.append(key)
 

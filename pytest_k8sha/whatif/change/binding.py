@@ -6,7 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, name_of
-from pytest_k8sha.rules.workloads.model import ZONE
+from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:

@@ -12,6 +12,17 @@ from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.versions import kubelet_minor
+from pytest_k8sha.core.kubernetes.well_known_labels import (
+    ARCHITECTURE,
+    BETA_REGION,
+    BETA_ZONE,
+    CONTROL_PLANE,
+    INSTANCE_TYPE,
+    MASTER,
+    OPERATING_SYSTEM,
+    REGION,
+    ZONE,
+)
 from pytest_k8sha.rules.workloads.cluster_nodes import node_roles
 from pytest_k8sha.rules.workloads.node_pools.generations import UNIFORM_POOL_LABELS
 from pytest_k8sha.rules.workloads.objects import display_name
@@ -24,15 +35,13 @@ if TYPE_CHECKING:
 
 _WITH_NODE_SELECTORS = (*WORKLOADS, *STORAGE, "runtimeclasses.node.k8s.io")
 
-MASTER = "node-role.kubernetes.io/master"
-CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 _SUCCESSORS = {
     MASTER: CONTROL_PLANE,
-    "beta.kubernetes.io/arch": "kubernetes.io/arch",
-    "beta.kubernetes.io/os": "kubernetes.io/os",
-    "beta.kubernetes.io/instance-type": "node.kubernetes.io/instance-type",
-    "failure-domain.beta.kubernetes.io/region": "topology.kubernetes.io/region",
-    "failure-domain.beta.kubernetes.io/zone": "topology.kubernetes.io/zone",
+    "beta.kubernetes.io/arch": ARCHITECTURE,
+    "beta.kubernetes.io/os": OPERATING_SYSTEM,
+    "beta.kubernetes.io/instance-type": INSTANCE_TYPE,
+    BETA_REGION: REGION,
+    BETA_ZONE: ZONE,
 }
 """The deprecated labels. The kubelet and the cloud controller manager still set the beta ones."""
 _RESERVED = re.compile(r"(?!(.*\.)?(node|kubelet)\.kubernetes\.io/)(.*\.)?(kubernetes|k8s)\.io/.*")

@@ -6,8 +6,8 @@ import json
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.workloads.model import ZONE
 from tests.integration.helpers.commands import Home
 
 if TYPE_CHECKING:

@@ -13,12 +13,13 @@ import pytest
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.kubernetes.quota_scopes import PodTraits
 from pytest_k8sha.core.kubernetes.versions import minor_of
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.denial import LIMITS, POD_SECURITY, POLICY, QUOTA
 from pytest_k8sha.rules.tenancy import admission_rules, pod_variants
 from pytest_k8sha.rules.tenancy.resource_usage import resource_limits
 from pytest_k8sha.rules.tenancy.tenant import Tenant
-from pytest_k8sha.rules.workloads.model import HOST, Inventory, Workload
+from pytest_k8sha.rules.workloads.model import Inventory, Workload
 from pytest_k8sha.rules.workloads.pod_specs import containers
 from tests.integration.rules.helpers.control_plane import (
     CONTAINER,
@@ -52,7 +53,7 @@ def pod_with(namespace: str, traits: PodTraits) -> Object:
     if traits.terminating:
         pod["spec"]["activeDeadlineSeconds"] = 60
     if traits.cross_namespace_affinity:
-        term = {"topologyKey": HOST, "namespaces": ["elsewhere"]}
+        term = {"topologyKey": HOSTNAME, "namespaces": ["elsewhere"]}
         pod["spec"]["affinity"] = {
             "podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}
         }

@@ -6,7 +6,8 @@ from functools import partial
 from random import Random
 
 from pytest_k8sha.core.kubernetes.objects import Object
-from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
+from pytest_k8sha.rules.workloads.model import Inventory, Workload
 from pytest_k8sha.rules.workloads.pod_placement import spread
 from tests.integration.rules.helpers.control_plane import ControlPlane, manifest, pod_of, workload
 
@@ -17,7 +18,7 @@ REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 def node(
     name: str, labels: dict[str, str], taints: list[Object] | None = None, pods: int = 1000
 ) -> Object:
-    return manifest("Node", name, "", {HOST: name, **labels}, taints=taints) | {
+    return manifest("Node", name, "", {HOSTNAME: name, **labels}, taints=taints) | {
         "status": {"capacity": {"pods": pods}}
     }
 
@@ -91,7 +92,7 @@ def test_taints_and_node_affinity(plane: ControlPlane, random: Random) -> None:
                 f"p{n}",
                 namespace,
                 1,
-                nodeSelector={HOST: host},
+                nodeSelector={HOSTNAME: host},
                 tolerations=tolerations,
                 affinity=affinity,
             )
@@ -101,7 +102,7 @@ def test_taints_and_node_affinity(plane: ControlPlane, random: Random) -> None:
         plane,
         "taints and node affinity",
         cases,
-        [bool(inventory.room(case, HOST)) for case in cases],
+        [bool(inventory.room(case, HOSTNAME)) for case in cases],
     )
 
 

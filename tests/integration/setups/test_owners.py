@@ -14,12 +14,12 @@ from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.objects import Object
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports.model import Result
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads import inventory, operators, references
-from pytest_k8sha.rules.workloads.model import HOST, ZONE
 from pytest_k8sha.rules.workloads.pod_placement import spread
 from pytest_k8sha.suites.availability.broken_workloads import BrokenWorkloads
 from tests.integration.setups.helpers.lab import Lab
@@ -239,7 +239,7 @@ def results(lab: Lab) -> Results:
     space.autoscaler("forgotten")
 
     space = Namespace(lab, "surge")
-    for name, key in (("zones", ZONE), ("nodes", HOST)):
+    for name, key in (("zones", ZONE), ("nodes", HOSTNAME)):
         term = {"topologyKey": key, "labelSelector": {"matchLabels": {"app": name}}}
         affinity = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
         space.create("apps/v1/Deployment", name, replicated(name, 3, affinity=affinity))

@@ -13,6 +13,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.continuity import drill_record
@@ -26,7 +27,6 @@ from pytest_k8sha.faults.service_tests.faults import WorkloadFaults
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy.resource_usage.quota_remedies import QuotaRemedies
 from pytest_k8sha.rules.workloads import inventory
-from pytest_k8sha.rules.workloads.model import HOST, ZONE
 from pytest_k8sha.suites.availability.disruptions import draining
 from tests.integration.setups.helpers.lab import Lab
 
@@ -129,7 +129,7 @@ BLOCKING: dict[str, list[Object]] = {
 def blocked(lab: Lab) -> Object:
     """Each case has both its pods on node-1. Returns one of the Deployments."""
     deployments = [
-        deploy(lab, namespace(lab, case), 2, nodeSelector={HOST: "node-1"}) for case in BLOCKING
+        deploy(lab, namespace(lab, case), 2, nodeSelector={HOSTNAME: "node-1"}) for case in BLOCKING
     ]
     for case, bounds in BLOCKING.items():
         ready(lab, case, 2)
@@ -230,7 +230,7 @@ def test_an_operator_gets_time_to_move_its_pod(
         namespace(lab, f"operator-{replicas}-{owned}".lower()),
         lab.cluster.resource("v1", "Pod"),
     )
-    owner = deploy(lab, space, replicas, nodeSelector={HOST: "node-5"})
+    owner = deploy(lab, space, replicas, nodeSelector={HOSTNAME: "node-5"})
     pod = ready(lab, space, replicas)[0]
     pods.patch(pod["metadata"]["name"], {"metadata": {"labels": {"role": "primary"}}}, space)
     reference = {
@@ -259,7 +259,7 @@ def test_a_replacement_that_no_node_accepts(
     """The budget allows the first eviction, and would wait forever for its replacement."""
     monkeypatch.setattr(blocking_budgets, "UNSCHEDULABLE", 0.5)
     space = namespace(lab, "nowhere")
-    deploy(lab, space, 2, nodeSelector={HOST: "node-2"})
+    deploy(lab, space, 2, nodeSelector={HOSTNAME: "node-2"})
     ready(lab, space, 2)
     protect(lab, space, {"maxUnavailable": 1})
     drain = Experiment(
@@ -305,7 +305,7 @@ def test_selectors_volumes_and_node_pools(lab: Lab) -> None:
             "nodeTaintsPolicy": "Honor",
             "labelSelector": SELECTOR,
         }
-        for key in (HOST, ZONE)
+        for key in (HOSTNAME, ZONE)
     ]
     deploy(
         lab,
@@ -349,7 +349,7 @@ def test_selectors_volumes_and_node_pools(lab: Lab) -> None:
         templates | {"podManagementPolicy": "Parallel"},
         topologySpreadConstraints=spread,
     )
-    anti = {"podAntiAffinity": {REQUIRED: [{"topologyKey": HOST, "labelSelector": SELECTOR}]}}
+    anti = {"podAntiAffinity": {REQUIRED: [{"topologyKey": HOSTNAME, "labelSelector": SELECTOR}]}}
     deploy(lab, namespace(lab, "crowded"), 6, affinity=anti)
     lab.install_crds("karpenter", "NodePool")
     node_class = {"group": "karpenter.example.com", "kind": "NodeClass", "name": "default"}

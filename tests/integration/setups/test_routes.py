@@ -10,6 +10,7 @@ import yaml
 
 from pytest_k8sha.clusters.providers.local.certs import Authority
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.multicluster import drift
@@ -187,7 +188,7 @@ def pod_webhook(namespace: str, service: dict[str, str], **more: Any) -> dict[st
     return {
         "name": f"{namespace}.example.com",
         "clientConfig": {"service": service, "caBundle": CERTIFICATE},
-        "namespaceSelector": {"matchLabels": {admission_requests.NAME_LABEL: namespace}},
+        "namespaceSelector": {"matchLabels": {NAMESPACE_NAME: namespace}},
         "rules": [
             {
                 "apiGroups": [""],
@@ -359,7 +360,7 @@ def test_a_route_takes_the_host_of_another_tenant(gateway_lab: Lab) -> None:
         )
 
     def own(name: str) -> dict[str, Any]:
-        selector = {"matchLabels": {admission_requests.NAME_LABEL: name}}
+        selector = {"matchLabels": {NAMESPACE_NAME: name}}
         allowed = {"namespaces": {"from": "Selector", "selector": selector}}
         return {"hostname": f"*.{name}.example.com", "allowedRoutes": allowed}
 

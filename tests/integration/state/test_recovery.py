@@ -8,10 +8,10 @@ import pytest
 
 from pytest_k8sha import reports
 from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports.problems.grouping import problems
 from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.workloads.model import HOST
 from tests import detection
 from tests.integration.setups.conftest import lab  # noqa: F401
 
@@ -19,7 +19,7 @@ FOLDER = Path(__file__).parents[3] / "fixtures" / "mutants"
 MUTANTS = [mutant for mutant in mutants.load([FOLDER]).values() if mutant.suite == "recovery"]
 APP = {"name": "app", "image": "app:1"}
 ONLY_PLACE = {
-    "nodeSelector": {HOST: "node-1"},
+    "nodeSelector": {HOSTNAME: "node-1"},
     "containers": [APP | {"ports": [{"containerPort": 9000, "hostPort": 9000}]}],
 }
 """Only one such pod fits into the cluster."""
@@ -79,7 +79,7 @@ OBJECTS = [
     cron_job(
         "claim", volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": "unbound"}}]
     ),
-    *(cron_job(f"rival-{n}", **ONLY_PLACE | {"nodeSelector": {HOST: "node-2"}}) for n in "ab"),
+    *(cron_job(f"rival-{n}", **ONLY_PLACE | {"nodeSelector": {HOSTNAME: "node-2"}}) for n in "ab"),
     *(cron_job(f"urgent-{n}", priorityClassName="urgent", **ONLY_PLACE) for n in "ab"),
     cron_job("waiting", priorityClassName="patient", **ONLY_PLACE),
 ]

@@ -10,11 +10,11 @@ import yaml
 from pytest_k8sha.cli.checks.whatif import MARKDOWN
 from pytest_k8sha.clusters.providers.local.programs import Finder
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES, Settings
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports import load
 from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.workloads.model import HOST, ZONE
 from pytest_k8sha.whatif.change import manifests
 from tests import detection
 from tests.integration.setups.conftest import lab  # noqa: F401
@@ -68,7 +68,7 @@ def source(lab):  # noqa: F811
 
 @pytest.fixture(scope="module")
 def deployed(source):
-    node = {HOST: labels_of(source.cluster.resource("v1", "Node").list()[0])[HOST]}
+    node = {HOSTNAME: labels_of(source.cluster.resource("v1", "Node").list()[0])[HOSTNAME]}
     port = {"ports": [{"containerPort": 80, "hostPort": 80}]}
     login = {
         "env": [

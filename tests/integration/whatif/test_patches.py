@@ -12,11 +12,11 @@ import yaml
 
 from pytest_k8sha import reports
 from pytest_k8sha.clusters.providers.local.programs import Finder
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES, Settings
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.workloads.model import HOST, ZONE
 from pytest_k8sha.whatif.selection import DEFAULT_REHEARSALS
 from tests.integration.helpers.commands import Home
 from tests.integration.whatif.helpers import source_objects as objects
@@ -76,7 +76,7 @@ def home(tmp_path_factory):
         in_pool = {"nodeSelector": {"pool": "small"}, "tolerations": [objects.taint("small")]}
         first = {
             "weight": 100,
-            "preference": objects.node_terms(HOST, "small-0")["nodeSelectorTerms"][0],
+            "preference": objects.node_terms(HOSTNAME, "small-0")["nodeSelectorTerms"][0],
         }
         preferred = {
             "affinity": {

@@ -15,9 +15,9 @@ from pytest_k8sha.clusters.kube.etcd import Etcd
 from pytest_k8sha.clusters.providers.local.commands import SCHEDULER
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads.model import HOST, ZONE
 from pytest_k8sha.whatif import findings, verdicts
 from pytest_k8sha.whatif.drains import Drain
 from pytest_k8sha.whatif.outcomes import Scenario
@@ -59,7 +59,7 @@ class Case:
         add("v1", "Namespace", name, metadata={"labels": dict(labels)})
         add("v1", "ServiceAccount", "default", name)
         for index, zone in enumerate(zones):
-            node = {"labels": {"pool": name, ZONE: f"{name}-{zone}", HOST: f"{name}-{index}"}}
+            node = {"labels": {"pool": name, ZONE: f"{name}-{zone}", HOSTNAME: f"{name}-{index}"}}
             status = {"allocatable": {"cpu": "4", "pods": "20"}, "conditions": READY}
             add("v1", "Node", f"{name}-{index}", metadata=node, spec={}, status=status)
 
@@ -139,7 +139,7 @@ SELF = {"labelSelector": {"matchLabels": {"app": "app"}}}
 SPREAD = {"maxSkew": 1, "topologyKey": ZONE, "whenUnsatisfiable": "DoNotSchedule", **SELF}
 APART = {
     "podAntiAffinity": {
-        "requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": HOST, **SELF}]
+        "requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": HOSTNAME, **SELF}]
     }
 }
 RESTRICTED = {"pod-security.kubernetes.io/enforce": "restricted"}
@@ -167,7 +167,7 @@ add(
 Case("local", "ab").run([1], cpu="3", zonal=True).run(
     [0], "urgent", cpu="3", priorityClassName="urgent", priority=10
 )
-ON_ITS_NODE = {"matchExpressions": [{"key": HOST, "operator": "In", "values": ["local-1"]}]}
+ON_ITS_NODE = {"matchExpressions": [{"key": HOSTNAME, "operator": "In", "values": ["local-1"]}]}
 SNAPSHOT["persistentvolumes"][-1]["spec"]["nodeAffinity"]["required"]["nodeSelectorTerms"] = [
     ON_ITS_NODE
 ]

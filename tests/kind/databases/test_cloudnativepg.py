@@ -14,6 +14,7 @@ from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.objects import labels_of
+from pytest_k8sha.core.kubernetes.well_known_labels import CONTROL_PLANE
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.databases import faults
@@ -23,7 +24,6 @@ from pytest_k8sha.faults.probes import traffic_thresholds
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.rules.workloads.model import CONTROL_PLANE
 from pytest_k8sha.suites.availability.stateful import database_leader_loss
 from pytest_k8sha.systems.cloudnativepg import SYSTEM
 from pytest_k8sha.systems.cloudnativepg.checks import GROUP, check_backups

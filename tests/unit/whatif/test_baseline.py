@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
-from pytest_k8sha.rules.workloads.model import ZONE
+from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.whatif.change import baseline
 from pytest_k8sha.whatif.outcomes import FENCING, Blocker, Cause, Scenario, WorkloadEffect
 from pytest_k8sha.whatif.replicas import Source

@@ -6,9 +6,9 @@ import pytest
 
 from pytest_k8sha.clusters.providers.twin.redaction import redact
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy.network.rules import Rules
-from pytest_k8sha.rules.workloads.model import HOST, ZONE
 from pytest_k8sha.whatif import bare_copy, drains, findings, unjudged_pods, unschedulable
 from pytest_k8sha.whatif.change import pruning, rollouts
 from pytest_k8sha.whatif.change.manifests import Key
@@ -80,7 +80,8 @@ def snapshot(*objects):
     """Redacted, with the Linux nodes a and b of a NodePool in the zones of their names."""
     labels = {"kubernetes.io/os": "linux", "karpenter.sh/nodepool": "pool"}
     nodes = [
-        obj("Node", n, {}, READY, namespace="", labels={HOST: n, ZONE: n, **labels}) for n in "ab"
+        obj("Node", n, {}, READY, namespace="", labels={HOSTNAME: n, ZONE: n, **labels})
+        for n in "ab"
     ]
     result = ClusterSnapshot("source", "v1.34.0", "")
     for item in map(redact, (*nodes, *objects)):
@@ -272,7 +273,7 @@ def test_a_rollout_fails_if_it_waits_for_the_volume_of_its_old_pod():
 def test_an_old_pod_is_stopped_first_only_if_it_holds_the_host_port(
     had_port, replicas, stops_first
 ):
-    port, pin = {"ports": [{"containerPort": 80, "hostPort": 80}]}, {HOST: "a"}
+    port, pin = {"ports": [{"containerPort": 80, "hostPort": 80}]}, {HOSTNAME: "a"}
     old = web(container=port if had_port else {}, nodeSelector=pin)
     new = web(replicas, port | {"image": "app:2"}, nodeSelector=pin)
     (effect,) = changed(

@@ -4,7 +4,7 @@ import pytest
 
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.rules.workloads.model import ZONE
+from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.whatif import scenarios
 
 LABELS = {

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.providers.local.commands import HEARTBEAT_LABEL
 from pytest_k8sha.core import wait
 from pytest_k8sha.core.errors import ApiError, RequestError
+from pytest_k8sha.core.kubernetes import well_known_labels
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.model import Impact, Run
 
@@ -109,12 +110,12 @@ def manifest(index: int, options: LocalOptions, version: str) -> dict[str, Any]:
     name = f"node-{index}"
     zone = f"{REGION}-{_ZONES[index % options.zones]}"
     labels = {
-        "kubernetes.io/hostname": name,
-        "kubernetes.io/os": "linux",
-        "kubernetes.io/arch": "amd64",
-        "node.kubernetes.io/instance-type": INSTANCE_TYPE,
-        "topology.kubernetes.io/region": REGION,
-        "topology.kubernetes.io/zone": zone,
+        well_known_labels.HOSTNAME: name,
+        well_known_labels.OPERATING_SYSTEM: "linux",
+        well_known_labels.ARCHITECTURE: "amd64",
+        well_known_labels.INSTANCE_TYPE: INSTANCE_TYPE,
+        well_known_labels.REGION: REGION,
+        well_known_labels.ZONE: zone,
         HEARTBEAT_LABEL: "on",
     }
     return {

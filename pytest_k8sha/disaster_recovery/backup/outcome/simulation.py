@@ -19,6 +19,7 @@ from pytest_k8sha.core.kubernetes import pod_resources
 from pytest_k8sha.core.kubernetes.conditions import condition
 from pytest_k8sha.core.kubernetes.node_affinity import NODE_NAME
 from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.disaster_recovery.backup.outcome.node_labels import required_labels
@@ -30,7 +31,6 @@ from pytest_k8sha.disaster_recovery.backup.outcome.state import (
     template_of,
     volume_key,
 )
-from pytest_k8sha.rules.workloads.model import HOST
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -145,7 +145,7 @@ class InfrastructureSimulation:
         name = nonce("restore")
         required = required_labels(pod.spec, pod.volumes, name, turn) or {}
         name = required.pop(NODE_NAME, None) or name
-        labels = {**labels_of(node), HOST: name, **required}
+        labels = {**labels_of(node), HOSTNAME: name, **required}
         present = {key: value for key, value in labels.items() if value is not None}
         node["metadata"] = {"name": name, "labels": present}
 

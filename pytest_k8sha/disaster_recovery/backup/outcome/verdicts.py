@@ -12,6 +12,7 @@ from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_status import waiting_reason
 from pytest_k8sha.core.kubernetes.selectors import covers
+from pytest_k8sha.core.kubernetes.well_known_labels import SERVICE_NAME
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.disaster_recovery.backup.outcome import simulation
@@ -320,7 +321,7 @@ class RestoreVerdicts:
         pods = filter(state.is_ready, state.of_kind("Pod", key.namespace))
         ready = {pod["metadata"]["uid"] for pod in pods}
         for endpoint_slice in state.of_kind("EndpointSlice", key.namespace):
-            if labels_of(endpoint_slice).get("kubernetes.io/service-name") != key.name:
+            if labels_of(endpoint_slice).get(SERVICE_NAME) != key.name:
                 continue
             # A pod that lacks the named target port is listed without ports.
             if service["spec"].get("ports") and not endpoint_slice.get("ports"):

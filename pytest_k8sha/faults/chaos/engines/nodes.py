@@ -14,6 +14,7 @@ from pytest_k8sha.core.kubernetes.node_status import is_cordoned
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.kubernetes.owners import stays_on_node
 from pytest_k8sha.core.kubernetes.selectors import selects
+from pytest_k8sha.core.kubernetes.well_known_labels import CONTROL_PLANE, ZONE
 from pytest_k8sha.faults.chaos import preflight
 from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Plan, Target
 from pytest_k8sha.faults.chaos.engines.blocking_budgets import (
@@ -25,7 +26,6 @@ from pytest_k8sha.faults.chaos.engines.partition import api_endpoints, provider_
 from pytest_k8sha.faults.chaos.engines.pods import evict
 from pytest_k8sha.faults.chaos.spec import ExperimentSpec, Nodes, experiment_spec
 from pytest_k8sha.rules.workloads.cluster_nodes import node_roles
-from pytest_k8sha.rules.workloads.model import CONTROL_PLANE, ZONE
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters import helper_pods, pod_ids
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.faults.probes.cluster_health.transition import lost_node_tolerations
 
 if TYPE_CHECKING:
@@ -38,7 +39,7 @@ def deployment(name: str, *, near: str = "", toleration: int = 1) -> dict[str, A
         "containers": [container],
     }
     if near:
-        host = {"key": "kubernetes.io/hostname", "operator": "In", "values": [near]}
+        host = {"key": HOSTNAME, "operator": "In", "values": [near]}
         prefers = {"weight": 100, "preference": {"matchExpressions": [host]}}
         spec["affinity"] = {
             "nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [prefers]}

@@ -19,6 +19,7 @@ from pytest_k8sha.core.errors import ApiError, NotEvaluated, RequestError, Trans
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.network.addresses import join_host_port
 from pytest_k8sha.core.wait import wait_at_most
@@ -445,7 +446,7 @@ def judge_identities(
 
 
 def _by_host(lease: Mapping[str, Any]) -> str:
-    host = labels_of(lease).get("kubernetes.io/hostname")
+    host = labels_of(lease).get(HOSTNAME)
     return f" by {host}" if host else ""
 
 

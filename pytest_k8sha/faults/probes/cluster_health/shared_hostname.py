@@ -13,13 +13,13 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.objects import labels_of
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.faults.probes.cluster_health import control_plane
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.probes.cluster_health.control_plane import Endpoint
 
-_HOSTNAME = "kubernetes.io/hostname"
 _LABEL_VALUE = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?")
 
 
@@ -29,7 +29,7 @@ def servers_sharing(
     """Returns those of ``servers`` that share the host name of this machine."""
     if control_plane.SHARED_HOSTNAME not in cluster.capabilities.known:
         # No provider describes a local cluster that is used as a context, but its Lease names the host.
-        hosts = {labels_of(lease).get(_HOSTNAME) for lease in leases}
+        hosts = {labels_of(lease).get(HOSTNAME) for lease in leases}
         if socket.gethostname() not in hosts:
             return []
 

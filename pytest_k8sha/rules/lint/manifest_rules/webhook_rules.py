@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Location, ref_of
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
@@ -52,7 +53,7 @@ def webhook_mistakes(manifests: Manifests) -> Iterator[Finding]:
     state = webhook_outages.ClusterState(hooks, namespaces)
     for hook, (configuration, webhook, _) in zip(hooks, configured, strict=True):
         codes = _CODES
-        if _namespace_keys(webhook) - {webhooks.NAME_LABEL}:  # the cluster may have such labels
+        if _namespace_keys(webhook) - {NAMESPACE_NAME}:  # the cluster may have such labels
             codes &= {"missing-port"}
         if "port" in webhook["clientConfig"]["service"]:  # LNT-115 compares a written port
             codes -= {"missing-port"}

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.kubernetes.selectors import required_labels, selects
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.relations.paths import Field, find
@@ -29,7 +30,6 @@ PEERS = Rule(
     not_broken=("all-namespaces",),
 )
 
-NAME_LABEL = "kubernetes.io/metadata.name"
 DNS_PORT = 53
 DNS_PODS = {"kube-dns", "coredns"}
 """The values of the label ``k8s-app`` on the cluster's DNS servers."""
@@ -100,7 +100,7 @@ def _namespaces_of(peer: Object, policy: Object, whole_set: WholeSet) -> list[st
     if not selector and not peer.get("podSelector"):
         return []
 
-    name = required_labels(selector).get(NAME_LABEL)
+    name = required_labels(selector).get(NAMESPACE_NAME)
     if name:
         return [name]
 
@@ -197,7 +197,7 @@ def _is_empty(selector: Object) -> bool:
 
 def _all_namespaces(direction: str, at: FieldPath) -> Finding:
     message = "an empty namespaceSelector selects the pods of all namespaces, including those of other tenants"
-    remedy = f"select the namespaces by {NAME_LABEL}"
+    remedy = f"select the namespaces by {NAMESPACE_NAME}"
     if direction == "egress":
         message += ", and no address outside the cluster"
         remedy += (
@@ -223,7 +223,7 @@ def _name_label(peer: Object, at: FieldPath, scope: Scope) -> Iterator[Finding]:
     field = at / "namespaceSelector" / "matchLabels" / "name"
     cause = f"neither Kubernetes nor these manifests set the label name={name}"
     message = f"{cause}, and without it the peer selects nothing"
-    remedy = f"select {NAME_LABEL}: {name}, which every namespace has"
+    remedy = f"select {NAMESPACE_NAME}: {name}, which every namespace has"
     yield PEERS.failed(
         code,
         field,
@@ -243,7 +243,7 @@ def _dns_peers(peers: list[Object], at: FieldPath) -> Iterator[Finding]:
             message = "a podSelector without a namespaceSelector selects pods of the policy's own namespace, not DNS"
             if any(other.keys() == {"namespaceSelector"} for other in peers):
                 message += "; the separate namespaceSelector allows all pods of its namespaces"
-            remedy = f"put the podSelector and a namespaceSelector for {NAME_LABEL}: kube-system in one list item"
+            remedy = f"put the podSelector and a namespaceSelector for {NAMESPACE_NAME}: kube-system in one list item"
             yield PEERS.failed(
                 "selectors-not-combined", at / number / "podSelector", message, remedy
             )

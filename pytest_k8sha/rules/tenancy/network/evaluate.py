@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.rules.tenancy.network import resolvers
 from pytest_k8sha.rules.tenancy.network.conditions import Condition, ends
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Address, Namespace, Place, Pod
@@ -27,7 +28,6 @@ from pytest_k8sha.rules.tenancy.network.kubernetes_steps import (
     port_matches,
     rule_steps,
 )
-from pytest_k8sha.rules.tenancy.network.policy import NAME_LABEL
 from pytest_k8sha.rules.tenancy.network.resolvers import Connection
 from pytest_k8sha.rules.tenancy.network.steps import Step, Steps, allowed, assign_steps
 
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 ITSELF = "a pod always reaches itself"
 OWN_NODE = "NetworkPolicies need not apply between a pod and its own node"
 
-STRANGER = Namespace("any-other-namespace", {NAME_LABEL: "any-other-namespace"})
+STRANGER = Namespace("any-other-namespace", {NAMESPACE_NAME: "any-other-namespace"})
 """A namespace that no policy names."""
 
 

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.rules.tenancy.network.admin import (
     AdminPolicy,
     AdminPort,
@@ -30,7 +31,7 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
     within,
 )
 from pytest_k8sha.rules.tenancy.network.endpoints import Place, Pod
-from pytest_k8sha.rules.tenancy.network.policy import NAME_LABEL, Peer
+from pytest_k8sha.rules.tenancy.network.policy import Peer
 from pytest_k8sha.rules.tenancy.network.steps import (
     AllowRule,
     Step,
@@ -255,7 +256,7 @@ def ingress_rule(policy: Policy, number: int) -> AllowRule:
     selectors = [peer.namespace_selector for peer in rule.peers if peer.namespace_selector]
     if not all(selector.particular for selector in selectors):
         mistake = "has a namespaceSelector that names no namespace, and the creator of a pod chooses its labels"
-        remedy = f"select the namespaces that connect today by {NAME_LABEL}"
+        remedy = f"select the namespaces that connect today by {NAMESPACE_NAME}"
     else:
         mistake = "has an ipBlock that includes the addresses of all pods"
         remedy = "select the pods that connect today, and exclude the pod network"

@@ -7,15 +7,15 @@ from itertools import product
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.rules.tenancy.discovery.namespace_owners import is_managed_label
-from pytest_k8sha.rules.tenancy.network.policy import NAME_LABEL, Policy, Selector
 from pytest_k8sha.rules.tenancy.permissions.access import Pair, Rule
 from pytest_k8sha.rules.tenancy.permissions.rbac_rules import RbacRules
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.tenancy.network.admin import AdminIngress, AdminPolicy
-    from pytest_k8sha.rules.tenancy.network.policy import EgressRule, IngressRule
+    from pytest_k8sha.rules.tenancy.network.policy import EgressRule, IngressRule, Policy, Selector
     from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 
 WRITES = (Pair("patch", "", "namespaces"), Pair("update", "", "namespaces"))
@@ -24,7 +24,7 @@ CREATE = Pair("create", "", "namespaces")
 
 def is_protected(key: str) -> bool:
     """Returns whether the API server or a namespace manager controls a namespace label."""
-    return key == NAME_LABEL or is_managed_label(key)
+    return key == NAMESPACE_NAME or is_managed_label(key)
 
 
 def selectors(policies: Iterable[Policy], admin: Iterable[AdminPolicy]) -> list[Selector]:

@@ -22,13 +22,12 @@ from pydantic.alias_generators import to_camel
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.errors import FileProblem, FileProblems
 from pytest_k8sha.core.kubernetes.objects import group_of
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.core.model import ObjectRef
 
 GROUP = "networking.k8s.io"
 API_VERSION = f"{GROUP}/v1"
 
-NAME_LABEL = "kubernetes.io/metadata.name"
-"""The API server sets this label on every namespace."""
 
 # Matches "http" and "grpc-2": at most 15 characters, with a letter, and no hyphen at either end.
 _PORT_NAME = re.compile(r"(?=.*[a-z])[a-z0-9]([a-z0-9-]{0,13}[a-z0-9])?")
@@ -124,7 +123,7 @@ class Selector(Strict):
         namespace has."""
         return bool(self.match_labels) or any(
             expression.operator == "In"
-            or (expression.operator == "Exists" and expression.key != NAME_LABEL)
+            or (expression.operator == "Exists" and expression.key != NAMESPACE_NAME)
             for expression in self.match_expressions or []
         )
 

@@ -18,13 +18,14 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.objects import Object, name_of
 from pytest_k8sha.core.kubernetes.owners import controller_name
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.rules.tenancy.network import namespace_labels, unevaluated
 from pytest_k8sha.rules.tenancy.network.addon_policies import AddonPolicies
 from pytest_k8sha.rules.tenancy.network.addon_reachability import AddonReachability
 from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView
 from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
 from pytest_k8sha.rules.tenancy.network.kubernetes_steps import KubernetesPolicies
-from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, NAME_LABEL, Direction, Policy
+from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction, Policy
 from pytest_k8sha.rules.tenancy.network.policy_gaps import OUTSIDE
 from pytest_k8sha.rules.tenancy.network.reachability import (
     Opening,
@@ -144,7 +145,7 @@ class TenantConnections:
 
             reason = (
                 f"{self.relabelling[namespace.name]} may set the labels of a namespace so that a "
-                f"namespaceSelector admits it, unless an admission policy forbids that; select by {NAME_LABEL}"
+                f"namespaceSelector admits it, unless an admission policy forbids that; select by {NAMESPACE_NAME}"
             )
             for workload in reached:
                 yield workload, reason

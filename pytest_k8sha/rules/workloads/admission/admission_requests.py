@@ -12,10 +12,9 @@ from typing import Any
 from pytest_k8sha.core.kubernetes.objects import Object, labels_of
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.selectors import selects
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME, SERVICE_NAME
 from pytest_k8sha.rules.workloads.admission import match_conditions
 from pytest_k8sha.rules.workloads.admission.match_conditions import Partial
-
-NAME_LABEL = "kubernetes.io/metadata.name"
 
 POD_CONTROLLERS = {
     "ReplicaSet": "replicaset-controller",
@@ -114,7 +113,7 @@ _KINDS = {"pods": "Pod", "nodes": "Node", "leases": "Lease", "replicasets": "Rep
 
 def namespace_labels(namespace: Mapping[str, Any]) -> dict[str, str]:
     """Returns the labels of a namespace, with the name label that the API server adds to each."""
-    return {NAME_LABEL: namespace["metadata"]["name"], **labels_of(namespace)}
+    return {NAMESPACE_NAME: namespace["metadata"]["name"], **labels_of(namespace)}
 
 
 def _controller(name: str) -> Object:
@@ -191,7 +190,7 @@ def to_serve(pod: Object, namespace: Mapping[str, Any], service: Object) -> Iter
             _controller("deployment-controller"),
         )
 
-    labels = {**labels_of(service), "kubernetes.io/service-name": service["metadata"]["name"]}
+    labels = {**labels_of(service), SERVICE_NAME: service["metadata"]["name"]}
     user = _controller("endpointslice-controller")
     yield Request("UPDATE", "discovery.k8s.io", "endpointslices", namespace, labels, user)
 

@@ -13,13 +13,14 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.owners import controller, is_mirror_pod
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.rules.workloads.admission import admission_requests
-from pytest_k8sha.rules.workloads.admission.admission_requests import NAME_LABEL, Request
 from pytest_k8sha.rules.workloads.admission.webhooks import RULE, Hook
 from pytest_k8sha.rules.workloads.workload import ports_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.workloads.admission.admission_requests import Request
 
 SYSTEM_NAMESPACES = ("kube-system", "calico-system", "cilium", "kube-flannel")
 """Where kube-proxy, DNS and the network plugin run. The API server reaches no Service without them."""
@@ -201,7 +202,7 @@ def _judge_cycle(hook: Hook, state: ClusterState) -> Iterator[Finding]:
                 return
 
             namespace = servers[path[0]].home["metadata"]["name"]
-            remedy = f"add {namespace} to a namespaceSelector with {NAME_LABEL} NotIn, in one webhook of the cycle "
+            remedy = f"add {namespace} to a namespaceSelector with {NAMESPACE_NAME} NotIn, in one webhook of the cycle "
             remedy += "that the excluded pods can run without"
             yield _failed(hook, "dependency-cycle", text, remedy)
             return
@@ -212,7 +213,7 @@ def _judge_cluster_requests(hook: Hook, state: ClusterState) -> Iterator[Finding
     if not hook.has_selector:  # its server does not run in this cluster's pods
         return
 
-    exclude = f"with a namespaceSelector ({NAME_LABEL} NotIn)"
+    exclude = f"with a namespaceSelector ({NAMESPACE_NAME} NotIn)"
     nodes = [request for node in state.nodes for request in admission_requests.to_join(node)]
     leases = list(admission_requests.to_renew_leases(state.namespaces))
     for code, requests, effect, remedy in (
@@ -262,7 +263,10 @@ def _judge_lease_timeout(hook: Hook, state: ClusterState) -> Iterator[Finding]:
         effect = f"the controller manager and the scheduler cannot renew their leases within {RENEW_DEADLINE} s"
         cause = f"it fails open, but only after {hook.timeout} s, and it matches {election}"
         observation = f"{cause}: while it hangs, {effect} and exit"
-        remedy = f"exclude kube-system with a namespaceSelector ({NAME_LABEL} NotIn), or remove leases from its rules"
+        remedy = (
+            f"exclude kube-system with a namespaceSelector "
+            f"({NAMESPACE_NAME} NotIn), or remove leases from its rules"
+        )
         yield _failed(hook, "timeout-exceeds-lease-deadline", observation, remedy)
 
 

@@ -14,6 +14,7 @@ from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.kubernetes.selectors import covers, selects
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads.admission import admission_requests, match_conditions
 from pytest_k8sha.rules.workloads.namespaces import is_managed
@@ -24,7 +25,6 @@ if TYPE_CHECKING:
 
 
 KINDS = ("ValidatingWebhookConfiguration", "MutatingWebhookConfiguration")
-NAME_LABEL = admission_requests.NAME_LABEL
 RULE = "a webhook can be called, and its outage does not block the requests that the cluster needs to recover"
 
 
@@ -246,7 +246,7 @@ def _judge_own_pods(hook: Hook) -> Finding:
         name,
         observation,
         rule="a webhook that fails closed does not intercept its own pods",
-        remedy=f"exclude it: namespaceSelector with {NAME_LABEL} NotIn [{hook.home['metadata']['name']}]",
+        remedy=f"exclude it: namespaceSelector with {NAMESPACE_NAME} NotIn [{hook.home['metadata']['name']}]",
         about=hook,
         name=str(hook),
         code="blocks-own-pods",

@@ -6,13 +6,16 @@ import re
 from collections.abc import Iterable, Mapping
 from functools import cached_property
 from itertools import chain, product
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.kubernetes import node_affinity
 from pytest_k8sha.core.kubernetes.objects import Object, labels_of
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.rules.workloads.cluster_nodes import node_bound_pods
 from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import NodeAutoscalers
-from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory
+
+if TYPE_CHECKING:
+    from pytest_k8sha.rules.workloads.model import Inventory
 
 # A nodeSelectorTerm: requirements that a node must all meet.
 Term = list[Mapping[str, Any]]
@@ -47,10 +50,10 @@ class NewNodes:
 
         # For each topology key, the pod for which an autoscaler must be able to add a domain.
         anywhere = {**spec, "nodeSelector": None, "affinity": None}
-        needs = {HOST: anywhere}
+        needs = {HOSTNAME: anywhere}
         if all(terms):  # else one alternative has no requirements
             selector = {"nodeSelectorTerms": [{"matchExpressions": term} for term in terms]}
-            needs[HOST] = anywhere | node_affinity.requiring(selector)
+            needs[HOSTNAME] = anywhere | node_affinity.requiring(selector)
         if not all(any(map(self._has_zone, alternatives)) for alternatives in zonal):
             needs[ZONE] = anywhere  # it is not enough to enlarge a node group in another zone
 

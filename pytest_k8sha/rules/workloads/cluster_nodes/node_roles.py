@@ -8,11 +8,12 @@ from typing import Any
 
 from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
 from pytest_k8sha.core.kubernetes.owners import is_mirror_pod
+from pytest_k8sha.core.kubernetes.well_known_labels import CONTROL_PLANE, MASTER
 
 ETCD_ROLE = "node-role.kubernetes.io/etcd"
 _API_SERVER_ROLES = (
-    "node-role.kubernetes.io/control-plane",
-    "node-role.kubernetes.io/master",  # OpenShift, and older clusters
+    CONTROL_PLANE,
+    MASTER,  # OpenShift, and older clusters
     "node-role.kubernetes.io/controlplane",  # RKE
     "node.kubernetes.io/microk8s-controlplane",
 )

@@ -10,7 +10,7 @@ from pytest_k8sha.core.kubernetes import quantity
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.pod_quotas import usage_of
 from pytest_k8sha.core.kubernetes.quota_scopes import counts_pod
-from pytest_k8sha.rules.workloads.model import HOST, Inventory, Workload
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.rules.workloads.scheduler import volumes
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import (
     HOST_PORT,
@@ -20,6 +20,7 @@ from pytest_k8sha.rules.workloads.scheduler.topology import PLACES
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import NodeAutoscalers
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 
 @dataclass(frozen=True)
@@ -115,11 +116,11 @@ def _claim_obstacles(inventory: Inventory, workload: Workload) -> Iterator[Obsta
 
 def _stays_on_one_node(inventory: Inventory, workload: Workload) -> bool:
     """Whether the new pod must run on the node of the old one."""
-    if workload.pod.get("nodeName") or HOST in (workload.pod.get("nodeSelector") or {}):
+    if workload.pod.get("nodeName") or HOSTNAME in (workload.pod.get("nodeSelector") or {}):
         return True
-    if HOST in self_selecting_keys(workload, "podAffinity", during_update=True):
+    if HOSTNAME in self_selecting_keys(workload, "podAffinity", during_update=True):
         return True
-    return len(inventory.room(workload, HOST)) == 1
+    return len(inventory.room(workload, HOSTNAME)) == 1
 
 
 def can_list_quotas(inventory: Inventory) -> bool:

@@ -12,7 +12,7 @@ from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.core.kubernetes.versions import kubelet_minor
-from pytest_k8sha.rules.workloads.model import ZONE, Inventory, Workload
+from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.rules.workloads.remedies import workload_of
 from pytest_k8sha.rules.workloads.scheduler.topology import Topology
@@ -20,6 +20,7 @@ from pytest_k8sha.rules.workloads.scheduler.topology import Topology
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.fix import Fix
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 T = TypeVar("T")
 

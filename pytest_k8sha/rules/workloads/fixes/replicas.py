@@ -10,15 +10,16 @@ from pytest_k8sha.core.kubernetes.autoscalers import scale_target
 from pytest_k8sha.core.kubernetes.disruption_budgets import desired_healthy
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.core.kubernetes.rollouts import max_unavailable, uses_recreate
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.rules.workloads.fixes import disruption_budgets, rollouts, spreading
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable, per_workload
 from pytest_k8sha.rules.workloads.fixes.spreading import REPLICAS
-from pytest_k8sha.rules.workloads.model import HOST, ZONE, Workload
 from pytest_k8sha.rules.workloads.scaling import scale_to_zero, shared_claims
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import terms_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.rules.workloads.model import Workload
 
 
 def _may_scale(planner: Planner, workload: Workload) -> bool:
@@ -72,7 +73,7 @@ def _may_raise_minimum(planner: Planner, autoscaler: Object) -> bool:
 def _lacks_spare_domain(planner: Planner, workload: Workload) -> bool:
     """Whether required anti-affinity, which allows one pod per domain, would leave no node or zone to spare."""
     zones = planner.nodes_by_zone(workload)
-    domains = {HOST: zones.total(), ZONE: len(zones)}
+    domains = {HOSTNAME: zones.total(), ZONE: len(zones)}
     required = [term for term in terms_of(workload) if term.hard and not term.is_constraint]
     return any(domains.get(term.key, 0) <= REPLICAS for term in required)
 
@@ -115,7 +116,7 @@ def scale_up(planner: Planner, workload: Workload) -> Fix | None:
 
     # More replicas must not bring a new finding about their spread.
     is_single = planner.inventory.wanted(workload) == 1
-    required = {HOST, ZONE} if planner.topology.zoned else {HOST}
+    required = {HOSTNAME, ZONE} if planner.topology.zoned else {HOSTNAME}
     if is_single and set(spread.keys) != required:
         return None
 

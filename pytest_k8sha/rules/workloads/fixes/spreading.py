@@ -8,10 +8,11 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import counts
 from pytest_k8sha.rules.workloads.fixes import rollouts
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, per_workload
-from pytest_k8sha.rules.workloads.model import HOST, ZONE, Workload
+from pytest_k8sha.rules.workloads.model import Workload
 from pytest_k8sha.rules.workloads.pod_placement.confinement import confinement
 from pytest_k8sha.rules.workloads.scheduler.search import Scheduling
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import (
@@ -91,7 +92,7 @@ def _possible_keys(planner: Planner, workload: Workload) -> list[str]:
     zones = planner.nodes_by_zone(workload)
     keys = []
     if zones.total() > 1:
-        keys.append(HOST)
+        keys.append(HOSTNAME)
     if len(zones) > 1 and "" not in zones:  # a constraint would exclude the nodes without a zone
         keys.append(ZONE)
     return [key for key in keys if not confinement(planner.topology, workload, key)]

@@ -15,6 +15,7 @@ from pytest_k8sha.core.kubernetes.node_status import is_cordoned
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_status import all_container_statuses
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
+from pytest_k8sha.core.kubernetes.well_known_labels import ARCHITECTURE
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.workloads.cluster_nodes.node_lifecycle import GRACE
 from pytest_k8sha.rules.workloads.node_pools import generations
@@ -30,7 +31,6 @@ _GIB = 2**30
 _DISK = "ephemeral-storage"
 _AMPLE_DISK = 80 * _GIB
 """A disk of this size is not reported, however large the earlier ones were."""
-_ARCHITECTURE = "kubernetes.io/arch"
 # The labels that differ between the nodes of any pool, or with each upgrade.
 _VARYING_LABEL = re.compile(r"zone|region|rack|hostname|instance-type|capacity-?[tT]ype|version")
 
@@ -132,8 +132,8 @@ class Differences:
 
     def _other_architecture(self, pool: Pool, nodes: list[Object]) -> Iterator[Finding]:
         """The platforms of an image are unknown, so this fails only for pods that do not start on the new nodes."""
-        before = labels_of(nodes[0]).get(_ARCHITECTURE, "")
-        split = _split(nodes, partial(_has_label, _ARCHITECTURE, before))
+        before = labels_of(nodes[0]).get(ARCHITECTURE, "")
+        split = _split(nodes, partial(_has_label, ARCHITECTURE, before))
         if not split:
             return
 

@@ -11,6 +11,7 @@ from pytest_k8sha.core.kubernetes import taints
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.node_status import is_cordoned
 from pytest_k8sha.core.kubernetes.objects import Object, labels_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.well_known_labels import INSTANCE_TYPE
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads.cluster_nodes.node_lifecycle import is_temporary, removal_taints
 
@@ -101,7 +102,7 @@ def order(node: Object) -> tuple[str, bool]:
 
 
 def instance_type(node: Object) -> str:
-    return labels_of(node).get("node.kubernetes.io/instance-type", "")
+    return labels_of(node).get(INSTANCE_TYPE, "")
 
 
 def lasting_taints(node: Object) -> set[str]:

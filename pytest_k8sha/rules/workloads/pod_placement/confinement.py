@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections import Counter
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes import node_affinity
-from pytest_k8sha.rules.workloads.model import HOST, ZONE, Workload
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import (
     CONSTRAINTS,
     self_selecting_keys,
@@ -18,6 +19,9 @@ from pytest_k8sha.rules.workloads.scheduler.topology import (
     equivalent_keys,
 )
 from pytest_k8sha.rules.workloads.scheduler.volumes import access_modes, claim_names, find_claim
+
+if TYPE_CHECKING:
+    from pytest_k8sha.rules.workloads.model import Workload
 
 POD = "spec.template.spec"
 
@@ -56,13 +60,13 @@ def confinement(topology: Topology, workload: Workload, key: str) -> Confinement
 
 def exceeds_each_zone(topology: Topology, workload: Workload) -> bool:
     """Whether required anti-affinity needs more nodes than any zone has or can get from an autoscaler."""
-    if HOST not in self_selecting_keys(workload, "podAntiAffinity", during_update=False):
+    if HOSTNAME not in self_selecting_keys(workload, "podAntiAffinity", during_update=False):
         return False
 
     spec = topology.specs(workload)[0]
     zones = topology.inventory.domains_by_node(ZONE)
     sizes = Counter(zones.get(node) for node in topology.matching(spec))
-    growth = topology.autoscalers.growth(spec, HOST, (), 1)
+    growth = topology.autoscalers.growth(spec, HOSTNAME, (), 1)
     if len(sizes) < 2 or None in sizes or growth.domains or growth.possibly:
         return False
 
@@ -142,7 +146,7 @@ def _by_shared_claim(topology: Topology, workload: Workload, _: str) -> Confinem
 def _by_pod_affinity(_: Topology, workload: Workload, key: str) -> Confinement | None:
     # Pods that share a node also share a zone.
     keys = self_selecting_keys(workload, "podAffinity", during_update=False)
-    if not any(own in (key, HOST) for own in keys):
+    if not any(own in (key, HOSTNAME) for own in keys):
         return None
 
     field = f"{POD}.affinity.podAffinity"

@@ -13,12 +13,13 @@ from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes import node_affinity
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.taints import tolerates
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import spreading
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
-from pytest_k8sha.rules.workloads.model import HOST, PLACEHOLDER, ZONE, Inventory, Workload
+from pytest_k8sha.rules.workloads.model import PLACEHOLDER, Inventory, Workload
 from pytest_k8sha.rules.workloads.pod_placement.confinement import POD, confinement
 from pytest_k8sha.rules.workloads.remedies import for_any_kind
 from pytest_k8sha.rules.workloads.scheduler.search import Obstacle, Scheduling
@@ -146,7 +147,7 @@ class _Replacement:
             results.extend(self._judge_together())
 
         # A replica that cannot leave its zone is only named. One that cannot leave its node is never replaced.
-        is_skipped_for_nodes = any(result.subject == self._subject(HOST) for result in results)
+        is_skipped_for_nodes = any(result.subject == self._subject(HOSTNAME) for result in results)
         if _has_failed_or_inconclusive(results) or is_skipped_for_nodes:
             return results
 
@@ -301,8 +302,8 @@ class _Replacement:
         text = f"no node that accepts {volume.pod} can mount {volume_text}"
         remedy = f"add a node with {affinity} that accepts the pod, or restore the data into a new volume"
         field = f"{POD}.volumes"
-        failure = self._failure(HOST, "volume-node-affinity-conflict", text, remedy, field)
-        return self._unless_added(failure, HOST, 1, volume.pod)
+        failure = self._failure(HOSTNAME, "volume-node-affinity-conflict", text, remedy, field)
+        return self._unless_added(failure, HOSTNAME, 1, volume.pod)
 
     def _judge_ties(self, key: str, ties: list[Tie]) -> Finding:
         """Fails if volumes tie all replicas to the same domain. Otherwise names the replicas that cannot move."""
@@ -310,7 +311,7 @@ class _Replacement:
         names = listed(ties, LISTED)
 
         cause = None
-        if key == HOST or self._topology.zoned:
+        if key == HOSTNAME or self._topology.zoned:
             cause = confinement(self._topology, self._workload, key)
 
         is_one_domain = len({tie.domain for tie in ties}) == 1
@@ -329,7 +330,7 @@ class _Replacement:
         workload = self._workload
         if _tolerates_unreachable_node(self._spec):
             reason = "its pods tolerate an unreachable node, so a lost replica may stay on it"
-            yield self._skipped(HOST, reason)
+            yield self._skipped(HOSTNAME, reason)
 
         cause = self._topology.dependence(workload)
         if cause:
@@ -358,7 +359,7 @@ class _Replacement:
     def _judge_obstacle(self, obstacle: Obstacle) -> Finding:
         key = obstacle.key
         observation = _describe(obstacle)
-        tie = self._ties(HOST).get(obstacle.pod) or self._ties(ZONE).get(obstacle.pod)
+        tie = self._ties(HOSTNAME).get(obstacle.pod) or self._ties(ZONE).get(obstacle.pod)
         if not obstacle.certain:
             reason = f"{observation}; {REHEARSE}"
             return Finding.inconclusive(self._subject(key), reason, about=self._workload)
@@ -366,7 +367,7 @@ class _Replacement:
         constraints = [term for term in obstacle.terms if term.is_constraint]
         if constraints:
             # Relax the one over nodes, so that the spread over zones stays required.
-            relaxed = min(constraints, key=lambda term: term.key != HOST)
+            relaxed = min(constraints, key=lambda term: term.key != HOSTNAME)
             field = relaxed.field
             remedy = (
                 f"set {field}.whenUnsatisfiable: ScheduleAnyway, so that it is only a preference"
@@ -442,7 +443,7 @@ def _meant_key(key: str) -> str:
     match = MISSPELT_KEY.fullmatch(key)
     if key in PLACES or not match:
         return ""
-    return HOST if match["host"] else ZONE
+    return HOSTNAME if match["host"] else ZONE
 
 
 def _tolerates_unreachable_node(spec: Object) -> bool:
@@ -472,6 +473,6 @@ def _describe(obstacle: Obstacle) -> str:
 def _missing_domains(obstacle: Obstacle) -> tuple[str, int]:
     """Returns the topology key and the number of the new domains that would remove an obstacle."""
     keys = [term.key for term in obstacle.terms] or [obstacle.key]
-    if HOST in keys:
-        return HOST, obstacle.pending
+    if HOSTNAME in keys:
+        return HOSTNAME, obstacle.pending
     return keys[0], 1

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.selectors import text
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.disruptions.budgets import (
@@ -24,7 +25,7 @@ from pytest_k8sha.rules.workloads.disruptions.budgets import (
 from pytest_k8sha.rules.workloads.fixes import spreading
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.fixes.replicas import fix_domain_loss
-from pytest_k8sha.rules.workloads.model import HOST, PLACEHOLDER, ZONE, Inventory, Workload
+from pytest_k8sha.rules.workloads.model import PLACEHOLDER, Inventory, Workload
 from pytest_k8sha.rules.workloads.pod_placement.confinement import confinement, exceeds_each_zone
 from pytest_k8sha.rules.workloads.pod_placement.replacements import ONE_REPLICA, replaceable
 from pytest_k8sha.rules.workloads.pod_placement.spread_remedies import (
@@ -210,7 +211,7 @@ def _judge_preference(topology: Topology, workload: Workload, key: str, term: Te
     """
     domain = PLACES[key]
     replicas = topology.inventory.wanted(workload)
-    if key == ZONE and any(t.key == HOST and t.binds(replicas) for t in terms_of(workload)):
+    if key == ZONE and any(t.key == HOSTNAME and t.binds(replicas) for t in terms_of(workload)):
         zones = placed(topology.inventory, workload, ZONE).keys() - {UNKNOWN}
         if len(zones) > 1:
             note = f"its spread is required over nodes and preferred over zones; it now runs in {len(zones)} zones"
@@ -250,7 +251,7 @@ def _kept_apart(topology: Topology, workload: Workload, key: str) -> str:
     if count > 1:
         return f"its volumes tie the replicas to {count} {PLACES[key]}s"
 
-    is_implied = key == HOST and _judge_constraints(topology, workload, ZONE).is_passed
+    is_implied = key == HOSTNAME and _judge_constraints(topology, workload, ZONE).is_passed
     if not is_implied:
         return ""
 

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, NamedTuple
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.rollouts import update_limits, uses_recreate
 from pytest_k8sha.core.kubernetes.selectors import text
+from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.rules.workloads.custom_kinds import revision_labels
 from pytest_k8sha.rules.workloads.fixes import spreading
-from pytest_k8sha.rules.workloads.model import ZONE, Inventory, Workload
 from pytest_k8sha.rules.workloads.pod_placement.confinement import confinement
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import (
     CONSTRAINTS,
@@ -22,6 +22,7 @@ from pytest_k8sha.rules.workloads.scheduler.topology import PLACES, Topology
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 COMPARED = 10
 """The number of other workloads that are examined for a selector that matches many."""

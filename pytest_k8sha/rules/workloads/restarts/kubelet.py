@@ -7,9 +7,9 @@ from collections.abc import Iterable, Iterator
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import Object, labels_of, value_at
+from pytest_k8sha.core.kubernetes.well_known_labels import OPERATING_SYSTEM
 from pytest_k8sha.rules.workloads.restarts.pod_security import SYSCTLS_SINCE
 
-_OS = "kubernetes.io/os"
 _NAMESPACED_SYSCTLS = (
     "net.",
     "kernel.sem",
@@ -43,9 +43,9 @@ def rejections(owner: object, pod: Object, nodes: Iterable[Object]) -> Iterator[
             remedy = "set a runAsUser other than 0, or runAsNonRoot: false in a container that needs root"
             yield rejected(f"kubelet-rejects:root:{container['name']}", reason, remedy)
 
-    system = value_at(spec, "os.name") or labels_of(pod).get(_OS)
+    system = value_at(spec, "os.name") or labels_of(pod).get(OPERATING_SYSTEM)
     if system:
-        differs = [labels_of(node).get(_OS, system) != system for node in nodes]
+        differs = [labels_of(node).get(OPERATING_SYSTEM, system) != system for node in nodes]
         if any(differs):
             reason = f"it needs {system}, and {sum(differs)} of its {len(differs)} nodes run another operating system"
             yield rejected(

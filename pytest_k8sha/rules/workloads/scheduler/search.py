@@ -14,12 +14,13 @@ from collections.abc import Collection, Hashable, Iterator
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.rules.workloads.model import HOST, ZONE, Workload
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.rules.workloads.scheduler.pod_filters import TermFilter
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import Term, required_terms
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.workloads.model import Workload
     from pytest_k8sha.rules.workloads.scheduler.topology import Topology
 
 MAX_WORK = 100_000
@@ -146,7 +147,7 @@ class Scheduling:
                     is_blocked = True
                     yield obstacle
 
-                if event.key == HOST and self._has_choice:
+                if event.key == HOSTNAME and self._has_choice:
                     self._add_new_placements(ends, placements, visited)
 
         if not is_blocked:
@@ -181,10 +182,10 @@ class Scheduling:
             if node in nodes or node == _PENDING:
                 restarted[node, self._kinds[pod]] = pod
         for pod in restarted.values():
-            yield _Event(HOST, "after the restart of a pod", set(), [pod])
+            yield _Event(HOSTNAME, "after the restart of a pod", set(), [pod])
 
         for node in nodes:
-            yield _outage(HOST, f"while node {node} is drained or down", {node}, placement)
+            yield _outage(HOSTNAME, f"while node {node} is drained or down", {node}, placement)
 
         zones = sorted({self._zones[node] for node in self._nodes if node in self._zones})
         if len(zones) > 1 and placement is self._start:

@@ -4,17 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.core.kubernetes.selectors import selects, text
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, NAMESPACE_NAME
 from pytest_k8sha.rules.workloads.custom_kinds import revision_labels
-from pytest_k8sha.rules.workloads.model import HOST, Workload
+
+if TYPE_CHECKING:
+    from pytest_k8sha.rules.workloads.model import Workload
 
 CONSTRAINTS = "spec.template.spec.topologySpreadConstraints"
 ANTI_AFFINITY = "spec.template.spec.affinity.podAntiAffinity"
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 _PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
-_NAME = "kubernetes.io/metadata.name"
 
 
 @dataclass(frozen=True)
@@ -62,7 +65,7 @@ class Term:
 
 
 HOST_PORT = Term(
-    obj={"topologyKey": HOST},
+    obj={"topologyKey": HOSTNAME},
     field="spec.template.spec.containers",
     description="hostPort",
     hard=True,
@@ -191,7 +194,7 @@ def _may_select_namespace(selector: Object, namespace: str) -> bool:
     labels = selector.get("matchLabels") or {}
     expressions = selector.get("matchExpressions") or []
     by_name = {
-        "matchLabels": {key: value for key, value in labels.items() if key == _NAME},
-        "matchExpressions": [rule for rule in expressions if rule.get("key") == _NAME],
+        "matchLabels": {key: value for key, value in labels.items() if key == NAMESPACE_NAME},
+        "matchExpressions": [rule for rule in expressions if rule.get("key") == NAMESPACE_NAME],
     }
-    return selects(by_name, {_NAME: namespace})
+    return selects(by_name, {NAMESPACE_NAME: namespace})

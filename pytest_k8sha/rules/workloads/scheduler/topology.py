@@ -8,12 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Hashable
 from functools import cache, cached_property
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes import node_affinity
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import NodeAutoscalers
 from pytest_k8sha.rules.workloads.cluster_nodes.node_lifecycle import is_temporary
-from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
 from pytest_k8sha.rules.workloads.scheduler.pod_filters import OtherPods
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import Term, required_affinity
 from pytest_k8sha.rules.workloads.scheduler.volumes import (
@@ -23,11 +24,14 @@ from pytest_k8sha.rules.workloads.scheduler.volumes import (
     restricted_volumes,
 )
 
-PLACES = {HOST: "node", ZONE: "zone"}
+if TYPE_CHECKING:
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
+
+PLACES = {HOSTNAME: "node", ZONE: "zone"}
 """The word for a domain, by topology key."""
 REHEARSE = "`k8sha whatif` asks the real scheduler"
 
-NODE_KEYS = (HOST, node_affinity.NODE_NAME)
+NODE_KEYS = (HOSTNAME, node_affinity.NODE_NAME)
 
 SCHEDULING = ("nodeSelector", "affinity", "tolerations")
 """The fields of a pod spec that admission may extend, and that may differ between the pods of an operator."""
@@ -124,7 +128,7 @@ class Topology:
         self, keys: tuple[str, ...], sets: tuple[frozenset[str], ...]
     ) -> dict[Hashable, list[str]]:
         """Groups the names of the nodes by their values of the ``keys``, and by the ``sets`` that they are in."""
-        labels = [self.inventory.domains_by_node(key) for key in keys if key != HOST]
+        labels = [self.inventory.domains_by_node(key) for key in keys if key != HOSTNAME]
         groups: dict[Hashable, list[str]] = {}
         for name in self.inventory.node_filters.nodes:
             domains = [label.get(name) for label in labels]
@@ -171,7 +175,7 @@ class Topology:
 
     def _only_domain(self, volume: Volume, key: str) -> str:
         """Returns the one domain in which a volume can be mounted; empty if there are several."""
-        if key == HOST and _is_zonal(volume):
+        if key == HOSTNAME and _is_zonal(volume):
             return ""  # a zone may have one node now, and another one later
 
         domains = self.domains([volume.affinity], key, taints=False)
@@ -191,4 +195,4 @@ def _is_zonal(volume: Volume) -> bool:
 
 def equivalent_keys(key: str) -> tuple[str, ...]:
     """Returns the keys by which a node selector can name a domain of ``key``."""
-    return {HOST: NODE_KEYS, ZONE: ZONE_KEYS}.get(key, (key,))
+    return {HOSTNAME: NODE_KEYS, ZONE: ZONE_KEYS}.get(key, (key,))

@@ -8,15 +8,15 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes import node_affinity
 from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
-from pytest_k8sha.rules.workloads.model import ZONE
+from pytest_k8sha.core.kubernetes.well_known_labels import BETA_REGION, BETA_ZONE, REGION, ZONE
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
-ZONE_KEYS = (ZONE, "failure-domain.beta.kubernetes.io/zone")
+ZONE_KEYS = (ZONE, BETA_ZONE)
 
-_REGION_KEYS = ("topology.kubernetes.io/region", "failure-domain.beta.kubernetes.io/region")
+_REGION_KEYS = (REGION, BETA_REGION)
 _UNATTACHED_TYPES = frozenset({"local", "hostPath", "nfs"})
 _NODE_KEY_SUFFIXES = ("hostname", "/node", "/nodename")
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.well_known_labels import OPERATING_SYSTEM
 from pytest_k8sha.rules.workloads.pod_specs import ports
 from pytest_k8sha.rules.workloads.unique_names.conflict import Conflict, in_order
 from pytest_k8sha.rules.workloads.workload import Workload, ports_of
@@ -106,7 +107,7 @@ def _covers(daemon_set: Workload, workload: Workload) -> bool:
     if value_at(own, affinity) not in (None, value_at(other, affinity)):
         return False
 
-    linux = {"kubernetes.io/os": "linux"}
+    linux = {OPERATING_SYSTEM: "linux"}
     own_labels = linux | (own.get("nodeSelector") or {})
     other_labels = linux | (other.get("nodeSelector") or {})
     if not own_labels.items() <= other_labels.items():

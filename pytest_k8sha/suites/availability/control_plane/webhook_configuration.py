@@ -11,6 +11,7 @@ from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.core.kubernetes.endpoints import ready_endpoints, slices_of
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.lint.manifest_rules.webhook_rules import webhook_mistakes
@@ -156,7 +157,7 @@ def _exclude_own_namespace(cluster: Cluster, hook: Hook) -> Fix | None:
         return None
 
     selector = hook.webhook.get("namespaceSelector") or {}
-    exclusion = {"key": webhooks.NAME_LABEL, "operator": "NotIn", "values": [namespace]}
+    exclusion = {"key": NAMESPACE_NAME, "operator": "NotIn", "values": [namespace]}
     fields = {
         "namespaceSelector": {
             **selector,

@@ -10,11 +10,11 @@ import threading
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.faults.chaos.faults import node_fault
 from pytest_k8sha.faults.probes.cluster_health import failure_domains
 from pytest_k8sha.faults.probes.cluster_health.state_recorder import StateRecorder
 from pytest_k8sha.faults.probes.traffic import Traffic
-from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory
 from pytest_k8sha.rules.workloads.networking import service_frontends
 from pytest_k8sha.rules.workloads.scaling import shared_claims
 from pytest_k8sha.suites.availability.disruptions.draining import require_workloads
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.faults.probes.cluster_health.failure_domains import Place
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.model import Workload
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
     from pytest_k8sha.suites.availability.disruptions.pod_rescheduling import Rescheduling
 
 
@@ -105,7 +105,7 @@ def _judge_survivors(judge: Judge, workload: Workload, ready_on: list[str], lost
     """Checks that a ready pod was outside the lost zone or node. ``ready_on`` has the node of each."""
     survivors = sum(node not in lost.nodes for node in ready_on)
 
-    topology_key = ZONE if lost.zone else HOST
+    topology_key = ZONE if lost.zone else HOSTNAME
     remedy = f"spread the pods by a topologySpreadConstraint on {topology_key}, with whenUnsatisfiable: DoNotSchedule"
     if workload.replicas < 2:
         scale_up = shared_claims.qualified(workload, "run two or more replicas")

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import durations
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
+from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.probes.availability import Probe, availability
 from pytest_k8sha.faults.probes.cluster_health import failure_domains, managed_control_plane
@@ -29,7 +30,6 @@ from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import inventory
 from pytest_k8sha.rules.workloads.fixes import replicas, spreading
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable
-from pytest_k8sha.rules.workloads.model import ZONE
 from pytest_k8sha.suites.availability import control_sets
 
 if TYPE_CHECKING:

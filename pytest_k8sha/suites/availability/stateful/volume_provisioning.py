@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.kubernetes.objects import annotations_of, name_of
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import parallel_map, wait_at_most
 from pytest_k8sha.faults.probes.cluster_health.transition import ObservedTransition
@@ -15,7 +16,6 @@ from pytest_k8sha.faults.probes.data_loss.volume_store import pod_with_volume
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy import escape_pods
-from pytest_k8sha.rules.workloads.model import HOST
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.tenancy.pod_isolation.volumes import PLACE, SIZE, USER
 
@@ -142,7 +142,7 @@ def _judge_content(
     # The node affinity of a volume takes precedence over this preference.
     elsewhere = {
         "matchExpressions": [
-            {"key": HOST, "operator": "NotIn", "values": [first["spec"]["nodeName"]]}
+            {"key": HOSTNAME, "operator": "NotIn", "values": [first["spec"]["nodeName"]]}
         ]
     }
     preference = {

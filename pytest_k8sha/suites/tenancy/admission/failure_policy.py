@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, RequestError, WaitTimeout
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.quantity import parse
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import Cause, check
@@ -285,7 +286,7 @@ def _failing_policy(policy: Mapping[str, Any], tenant: Tenant) -> FailingCopy:
 
 def _selectors_for(tenant: Tenant, mark: str) -> dict[str, Any]:
     return {
-        "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": tenant.namespace}},
+        "namespaceSelector": {"matchLabels": {NAMESPACE_NAME: tenant.namespace}},
         "objectSelector": {"matchLabels": {LABEL: mark}},
     }
 

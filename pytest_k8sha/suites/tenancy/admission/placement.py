@@ -11,6 +11,7 @@ from pytest_k8sha.core.errors import ApiError, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.pod_status import has_started
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import Cause, check
@@ -73,7 +74,7 @@ def reserved_nodes(cluster: Cluster) -> list[Node]:
 
 def placement_attempts(node: Node) -> list[PlacementAttempt]:
     """Returns each way in which a pod can get onto a tainted node."""
-    on_node = {"nodeSelector": {escape_pods.HOST: node.name}}
+    on_node = {"nodeSelector": {HOSTNAME: node.name}}
     field_ = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node.name]}]}
     affinity = {
         "nodeAffinity": {

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.dependencies.graph import parts_of
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.selectors import covers
-from pytest_k8sha.rules.tenancy.network import evaluate, policy
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
+from pytest_k8sha.rules.tenancy.network import evaluate
 from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
 from pytest_k8sha.rules.tenancy.network.resolvers import Connection
 from pytest_k8sha.rules.tenancy.network.rules import Rules
@@ -74,7 +75,7 @@ def allow_rules(cluster: Cluster, edge: Edge) -> list[tuple[Object, Object]] | N
     if not ports:
         return []
 
-    in_caller_namespace = {"matchLabels": {policy.NAME_LABEL: caller_namespace}}
+    in_caller_namespace = {"matchLabels": {NAMESPACE_NAME: caller_namespace}}
     peer = {"namespaceSelector": in_caller_namespace, "podSelector": selector}
     return [({"matchLabels": service["selector"]}, {"from": [peer], "ports": ports})]
 

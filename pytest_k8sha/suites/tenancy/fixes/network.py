@@ -18,6 +18,7 @@ from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.fix import Change, Fix
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.rules.tenancy.messages import listed
 from pytest_k8sha.rules.tenancy.network import policy
 from pytest_k8sha.rules.tenancy.network.rules import Rules
@@ -139,7 +140,7 @@ def _isolate(cluster: Cluster, tenants: Sequence[Tenant], tenant: Tenant) -> _At
             )
 
     admitted = sorted(labels.keys() - foreign)
-    allowed = {"key": policy.NAME_LABEL, "operator": "In", "values": admitted}
+    allowed = {"key": NAMESPACE_NAME, "operator": "In", "values": admitted}
     closed: dict[str, _Closing] = {}
     reasons = {}
     for name in tenant.namespaces:

@@ -6,8 +6,8 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import RequestError
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.rules.tenancy.network.evaluate import selects
-from pytest_k8sha.rules.tenancy.network.policy import NAME_LABEL
 from pytest_k8sha.suites.tenancy.network_isolation import published_ports
 
 if TYPE_CHECKING:
@@ -101,10 +101,10 @@ class HarmlessOpenings:
 
     def _selects_only(self, selector: Selector, source: str) -> bool:
         """Whether a selector lists namespaces by name, or matches those of one tenant. ``env=prod`` does neither."""
-        if NAME_LABEL in (selector.match_labels or {}):
+        if NAMESPACE_NAME in (selector.match_labels or {}):
             return True
         for expression in selector.match_expressions or ():
-            if expression.key == NAME_LABEL and expression.operator == "In":
+            if expression.key == NAMESPACE_NAME and expression.operator == "In":
                 return True
 
         others = [tenant for tenant in self._connections.tenants if tenant.name != source]

@@ -23,6 +23,7 @@ from pytest_k8sha.core.kubernetes.pod_status import (
     container_statuses,
     is_terminated,
 )
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.network.addresses import join_host_port
 from pytest_k8sha.core.wait import eventually, parallel_map
@@ -362,7 +363,7 @@ def _pod(
     # agnhost's logs-generator serves as a sleep.
     waiting = ["logs-generator", "--log-lines-total=2", f"--run-duration={delay}s"]
     spec = {
-        "nodeSelector": {"kubernetes.io/hostname": node},
+        "nodeSelector": {HOSTNAME: node},
         "restartPolicy": "Never",
         "terminationGracePeriodSeconds": 0,
         "automountServiceAccountToken": False,

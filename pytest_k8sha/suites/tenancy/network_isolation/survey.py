@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube import apiservers
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.core.model import NOWHERE
 from pytest_k8sha.rules.tenancy.network import policy as written
 from pytest_k8sha.rules.tenancy.network.endpoints import (
@@ -23,7 +24,6 @@ from pytest_k8sha.rules.tenancy.network.endpoints import (
     Pod,
     Service,
 )
-from pytest_k8sha.rules.tenancy.network.policy import NAME_LABEL
 from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
     EVERY_ROUTE,
     Ask,
@@ -62,7 +62,6 @@ METADATA = "the cloud's metadata service"
 
 KUBELET = 10250
 ETCD = 2379
-CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 
 SLOW = 4.5
 """Seconds to wait for DNS over TCP. The server closes the connection after two or three, and the agent times out after
@@ -258,8 +257,10 @@ def create_visitor_namespaces(
     by_namespace: dict[str, Visitor] = {}
     refused: dict[str, str] = {}
     for visitor in (v for t in tenants for v in t.expects.visitors):
-        if NAME_LABEL in visitor.namespace:
-            reason = f"its namespace is selected by {NAME_LABEL}, which no other namespace can have"
+        if NAMESPACE_NAME in visitor.namespace:
+            reason = (
+                f"its namespace is selected by {NAMESPACE_NAME}, which no other namespace can have"
+            )
             refused[f"visitor {visitor.name}"] = reason
         elif not any(visitor.alike(other) for other in by_namespace.values()):
             by_namespace[cluster.create_namespace("visitor", visitor.namespace)] = visitor

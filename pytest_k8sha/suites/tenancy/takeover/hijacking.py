@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
+from pytest_k8sha.core.kubernetes.well_known_labels import SERVICE_NAME
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import ADMISSION, RBAC, attribute
@@ -285,7 +286,7 @@ def judge_slices(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
         body = {
             "apiVersion": "discovery.k8s.io/v1",
             "kind": "EndpointSlice",
-            "metadata": {"name": name, "labels": {"kubernetes.io/service-name": name}},
+            "metadata": {"name": name, "labels": {SERVICE_NAME: name}},
             "addressType": "IPv4",
             "endpoints": [{"addresses": [VICTIM]}],
             "ports": [{"port": 443}],

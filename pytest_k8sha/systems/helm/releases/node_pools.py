@@ -12,6 +12,7 @@ from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes import node_affinity
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.model import Impact, nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.systems.helm.releases.objects import ReleaseObjects, pod_template
@@ -22,7 +23,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.systems.helm.releases.writes import Write
     from pytest_k8sha.whatif.change.manifests import Key
 
-_HOSTNAME = "kubernetes.io/hostname"
 _READY_TIMEOUT = 30.0
 
 Requirements = list[Mapping[str, Any]]
@@ -105,7 +105,7 @@ def nodes_for(spec: Object, originals: list[Object], first_index: int) -> list[O
             node = _copy(original, term, index)
             if node_affinity.matches(spec, node):
                 # A pod that names its host gets only that one.
-                by_hostname[labels_of(node).get(_HOSTNAME)] = node
+                by_hostname[labels_of(node).get(HOSTNAME)] = node
 
         if by_hostname:
             return list(by_hostname.values())
@@ -115,7 +115,7 @@ def nodes_for(spec: Object, originals: list[Object], first_index: int) -> list[O
 def _copy(original: Object, term: Requirements, index: int) -> Object:
     """Returns a node with the size and the labels of another, except for the labels that a term requires."""
     labels = {**labels_of(original), node_affinity.NODE_NAME: nonce("node")}
-    labels[_HOSTNAME] = labels[node_affinity.NODE_NAME]
+    labels[HOSTNAME] = labels[node_affinity.NODE_NAME]
     by_key = grouped((requirement["key"], requirement) for requirement in term)
     for key, requirements in by_key.items():
         if all(node_affinity.holds(requirement, labels) for requirement in requirements):
@@ -129,8 +129,8 @@ def _copy(original: Object, term: Requirements, index: int) -> Object:
             labels.pop(key, None)
 
     name = labels.pop(node_affinity.NODE_NAME)
-    if _HOSTNAME not in by_key:
-        labels[_HOSTNAME] = name
+    if HOSTNAME not in by_key:
+        labels[HOSTNAME] = name
 
     status = original["status"]
     version = status["nodeInfo"]["kubeletVersion"].removeprefix("v")

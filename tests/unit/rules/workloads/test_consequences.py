@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.rules.workloads import references
 from pytest_k8sha.rules.workloads.disruptions import budgets
-from pytest_k8sha.rules.workloads.model import ZONE
 from pytest_k8sha.rules.workloads.networking.selector_targets import selectors
 from pytest_k8sha.rules.workloads.pod_placement import spread
 from pytest_k8sha.rules.workloads.pod_specs import container_shutdown

@@ -11,17 +11,18 @@ from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.core.kubernetes.objects import Object
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads import references
 from pytest_k8sha.rules.workloads.disruptions import budgets, updates
-from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
+from pytest_k8sha.rules.workloads.model import Inventory, Workload
 from pytest_k8sha.rules.workloads.pod_placement import spread
 from pytest_k8sha.rules.workloads.pod_specs import container_probes, container_shutdown
 from tests.unit.workload_sample import budget, nodes, pods, service, thing, workload
 
 CONTAINER = {"name": "web", "image": "web:1", "ports": [{"name": "http", "containerPort": 8080}]}
 CLAIM = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}
-APART = [{"topologyKey": HOST, "labelSelector": {"matchLabels": {"app": "web"}}}]
+APART = [{"topologyKey": HOSTNAME, "labelSelector": {"matchLabels": {"app": "web"}}}]
 
 
 def web(pod: Object | None = None, container: Object | None = None, **spec: Any) -> Workload:
@@ -152,11 +153,11 @@ def test_more_replicas_come_with_a_budget_and_constraints() -> None:
     assert fix
     scale, create = fix.changes
     assert (scale.body["spec"]["replicas"], create.body["spec"]["maxUnavailable"]) == (3, 1)
-    assert HOST in json.dumps(scale.body)
+    assert HOSTNAME in json.dumps(scale.body)
     assert ZONE in json.dumps(scale.body)
 
 
-@pytest.mark.parametrize(("replicas", "keys"), [(3, [HOST, ZONE]), (4, [ZONE]), (8, [ZONE])])
+@pytest.mark.parametrize(("replicas", "keys"), [(3, [HOSTNAME, ZONE]), (4, [ZONE]), (8, [ZONE])])
 def test_two_constraints_only_if_they_cannot_block_each_other(
     replicas: int, keys: list[str]
 ) -> None:

@@ -5,11 +5,11 @@ from types import SimpleNamespace
 import pytest
 
 from pytest_k8sha.core.errors import ApiError, Inconclusive
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.lint.containers import cluster_check
 from pytest_k8sha.rules.workloads.disruptions import updates
 from pytest_k8sha.rules.workloads.inventory import _Forbidden
-from pytest_k8sha.rules.workloads.model import HOST
 from pytest_k8sha.rules.workloads.pod_placement import spread
 from pytest_k8sha.rules.workloads.restarts.anti_affinity import AntiAffinity
 from tests.unit.rules.workloads.test_fixes import cluster, quota, web
@@ -71,7 +71,7 @@ def test_the_spread_of_pods_with_claims_depends_on_their_volumes(kind):
 def repelling_nodes(namespace_selector, forbidden):
     """Returns the nodes that running pods close to a new pod with their labels."""
     term = {
-        "topologyKey": HOST,
+        "topologyKey": HOSTNAME,
         "labelSelector": {"matchLabels": {"app": "web"}},
         "namespaceSelector": namespace_selector,
     }

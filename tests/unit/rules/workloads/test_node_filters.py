@@ -7,8 +7,8 @@ import random
 import pytest
 
 from pytest_k8sha.core.kubernetes import node_affinity, taints
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.rules.workloads.cluster_nodes.node_lifecycle import is_temporary
-from pytest_k8sha.rules.workloads.model import HOST, ZONE
 from pytest_k8sha.rules.workloads.scheduler import volumes
 from pytest_k8sha.rules.workloads.scheduler.node_filters import NodeFilters
 from tests.unit.workload_sample import inventory, nodes, workload
@@ -76,10 +76,10 @@ def test_the_index_of_labels_finds_the_same_nodes_as_trying_each(seed):
 def test_an_inventory_forgets_the_results_when_its_nodes_are_replaced():
     web = workload()
     cluster = inventory(web)
-    assert len(cluster.room(web, HOST)) == 3
+    assert len(cluster.room(web, HOSTNAME)) == 3
 
     cluster.nodes = nodes(5)
-    assert len(cluster.room(web, HOST)) == 5
+    assert len(cluster.room(web, HOSTNAME)) == 5
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,8 @@ from datetime import UTC, datetime
 
 import pytest
 
-from pytest_k8sha.rules.workloads.model import ZONE, Inventory, Workload
+from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
+from pytest_k8sha.rules.workloads.model import Inventory, Workload
 from pytest_k8sha.rules.workloads.node_pools import differences
 from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
 from pytest_k8sha.systems.eks.pod_addresses import shortages

@@ -14,12 +14,13 @@ from hypothesis import strategies as st
 from pytest_k8sha.core.kubernetes.label_index import LabelIndex, SelectorIndex
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.kubernetes.selectors import selects
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.lint.linter import lint
 from pytest_k8sha.rules.lint.sources import files
 from pytest_k8sha.rules.workloads import conflicts, owners, references
 from pytest_k8sha.rules.workloads.disruptions import budgets
-from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
+from pytest_k8sha.rules.workloads.model import Inventory, Workload
 from pytest_k8sha.rules.workloads.pod_placement import spread
 from pytest_k8sha.rules.workloads.pod_specs import containers
 from pytest_k8sha.rules.workloads.scaling import scale_down
@@ -350,11 +351,11 @@ def claim(name: str) -> Object:
     [
         (3, anti_affinity(ZONE), "anti-affinity"),
         (2, anti_affinity(ZONE), ""),
-        (3, anti_affinity(HOST, matchLabelKeys=["pod-template-hash"]), ""),
+        (3, anti_affinity(HOSTNAME, matchLabelKeys=["pod-template-hash"]), ""),
         (3, {"containers": [{"ports": [{"containerPort": 80, "hostPort": 80}]}]}, "host-port"),
         (3, {"hostNetwork": True, "containers": [{"ports": [{"containerPort": 80}]}]}, "host-port"),
         (1, claim("block"), "volume"),
-        (1, claim("block") | {"nodeSelector": {HOST: "node-0"}}, ""),
+        (1, claim("block") | {"nodeSelector": {HOSTNAME: "node-0"}}, ""),
         (1, claim("shared"), ""),
         (1, {"containers": [{"resources": {"requests": {"memory": "2Gi"}}}]}, "quota"),
     ],

@@ -12,9 +12,10 @@ from ci.generators import systems
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.objects import Object
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.workloads.cluster_nodes import node_autoscalers, node_lifecycle
-from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
+from pytest_k8sha.rules.workloads.model import Inventory, Workload
 from pytest_k8sha.rules.workloads.pod_placement import spread
 from pytest_k8sha.systems.cluster_autoscaler import node_autoscalers as cluster_autoscaler
 from pytest_k8sha.systems.karpenter import launches
@@ -22,7 +23,7 @@ from pytest_k8sha.systems.karpenter import node_autoscalers as karpenter
 from tests.unit.rules.workloads.test_spread import MINE, anti, constraint
 from tests.unit.workload_sample import bad, budget, inventory, nodes, pods, service, thing, workload
 
-BOTH = {"topologySpreadConstraints": [constraint(HOST), constraint(ZONE)]}
+BOTH = {"topologySpreadConstraints": [constraint(HOSTNAME), constraint(ZONE)]}
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
@@ -89,7 +90,7 @@ def outcome(results: Any) -> str:
             },
             [],
         ),
-        ({"nodeSelector": {HOST: "node-1"}}, ["node-selector:node", "node-selector:zone"]),
+        ({"nodeSelector": {HOSTNAME: "node-1"}}, ["node-selector:node", "node-selector:zone"]),
         ({"nodeName": "node-1"}, ["node-name:node", "node-name:zone"]),
         (
             {
@@ -137,7 +138,10 @@ def test_a_zone_label_of_a_provider_spreads_over_zones() -> None:
         ].upper()
     web = workload(
         pod={
-            "topologySpreadConstraints": [constraint(HOST), constraint("topology.example.com/zone")]
+            "topologySpreadConstraints": [
+                constraint(HOSTNAME),
+                constraint("topology.example.com/zone"),
+            ]
         }
     )
     assert codes(spread.spread_constraints(inventory(web, nodes=three))) == []
@@ -168,7 +172,7 @@ def test_a_selector_that_counts_another_workload() -> None:
     def results(services: list[Object], **more: Any) -> list[str]:
         constraints = [
             constraint(key, labelSelector={"matchLabels": {"chart": "shop"}}, **more)
-            for key in (HOST, ZONE)
+            for key in (HOSTNAME, ZONE)
         ]
         web = workload(
             labels={"app": "web", "chart": "shop"}, pod={"topologySpreadConstraints": constraints}
@@ -202,7 +206,7 @@ def test_old_pods_can_hide_a_skew(replicas: int, zones: int, more: Object, fails
     """Only where the surge of a rolling update is enough to put all new pods into one zone."""
     web = workload(
         replicas=replicas,
-        pod={"topologySpreadConstraints": [constraint(HOST), constraint(ZONE, **more)]},
+        pod={"topologySpreadConstraints": [constraint(HOSTNAME), constraint(ZONE, **more)]},
     )
     results = spread.spread_constraints(inventory(web, nodes=nodes(6, zones)))
     assert codes(results) == ["spread-counts-old-pods:zone"] * fails
@@ -296,7 +300,7 @@ def database(
     return having(inventory(db, nodes=six, pods=running), *objects, **more)
 
 
-@pytest.mark.parametrize(("key", "labeled"), [(ZONE, False), (ZONE, True), (HOST, False)])
+@pytest.mark.parametrize(("key", "labeled"), [(ZONE, False), (ZONE, True), (HOSTNAME, False)])
 def test_replicated_volumes_are_named_and_do_not_fail(key: str, labeled: bool) -> None:
     """Zonal volumes allow another node and local volumes do not; neither allows another zone."""
     results = list(spread.replaceable(database([0, 1, 2], key, labeled=labeled)))
@@ -368,7 +372,7 @@ def node_pool(status: Object | None = None, spec: Object | None = None, **templa
 
 
 def one_per_node(**pod: Any) -> Workload:
-    return workload(pod={"affinity": anti(HOST), **pod})
+    return workload(pod={"affinity": anti(HOSTNAME), **pod})
 
 
 DEDICATED = {"key": "dedicated", "effect": "NoSchedule"}
@@ -434,7 +438,7 @@ def test_an_autoscaler_needs_a_pending_pod() -> None:
     three[0]["metadata"]["labels"] |= ARM["nodeSelector"]
     for min_domains, expected in ((1, ["node-selector:node"]), (2, [])):
         web = workload(
-            pod=ARM | {"topologySpreadConstraints": [constraint(HOST, minDomains=min_domains)]}
+            pod=ARM | {"topologySpreadConstraints": [constraint(HOSTNAME, minDomains=min_domains)]}
         )
         assert (
             codes(spread.spread_constraints(having(inventory(web, nodes=three), node_pool())))

@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.rules.workloads import references
 from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import NodeAutoscalers
 from pytest_k8sha.rules.workloads.disruptions import budgets, updates
-from pytest_k8sha.rules.workloads.model import HOST, ZONE
 from pytest_k8sha.rules.workloads.pod_placement import spread
 from tests.unit.rules.workloads.test_fixes import cluster, quota, web
 from tests.unit.rules.workloads.test_placement import codes, having, node_pool
@@ -24,7 +24,7 @@ from tests.unit.workload_sample import bad, budget, strangers
     [
         (HOST_PORT, 1, "9", "first add a node"),
         (
-            {"nodeSelector": {HOST: "node-0"}},
+            {"nodeSelector": {HOSTNAME: "node-0"}},
             3,
             "9",
             "first change spec.template.spec.nodeSelector",
@@ -55,14 +55,14 @@ def test_a_budget_names_the_job_that_it_selects() -> None:
 def test_replicas_on_separate_nodes_can_share_only_a_zone_with_enough_nodes(
     size: int, grows: int, fails: bool
 ) -> None:
-    subject = having(running({"affinity": anti(HOST)}, 3, size), *[node_pool()] * grows)
+    subject = having(running({"affinity": anti(HOSTNAME)}, 3, size), *[node_pool()] * grows)
     assert codes(spread.spread_constraints(subject)) == ["missing-spread-constraint:zone"] * fails
 
 
 def test_a_node_pool_for_other_pods_is_not_named() -> None:
     pool = node_pool()
     pool["spec"]["template"]["spec"]["taints"] = [{"key": "gpu", "effect": "NoSchedule"}]
-    growth = NodeAutoscalers(having(running({}, 3), pool)).growth({}, HOST, (), 1)
+    growth = NodeAutoscalers(having(running({}, 3), pool)).growth({}, HOSTNAME, (), 1)
     assert (growth.domains, growth.reason) == (0, "")
 
 

@@ -17,9 +17,10 @@ from pytest_k8sha.core.errors import ApiError, Inconclusive
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes import pod_quotas, pod_resources
 from pytest_k8sha.core.kubernetes.patches import merge
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.rules.workloads import owners
 from pytest_k8sha.rules.workloads.admission.webhooks import Hook
-from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
+from pytest_k8sha.rules.workloads.model import Inventory, Workload
 from pytest_k8sha.rules.workloads.pod_specs.pod_references import references
 from pytest_k8sha.rules.workloads.restarts import next_pods, registries, required_objects
 from pytest_k8sha.rules.workloads.restarts.admission import ENFORCE, Admission
@@ -408,7 +409,7 @@ POOL = obj("NodePool", "default", "", spec={"template": {"spec": {"requirements"
         (POOL, "topology.ebs.csi.aws.com/zone", "b", "inconclusive"),
         (POOL, "topology.ebs.csi.aws.com/zone", "c", "volume-affinity"),
         (POOL, "topology.topolvm.io/node", "x", "volume-affinity"),
-        (POOL, HOST, "x y", "volume-affinity"),
+        (POOL, HOSTNAME, "x y", "volume-affinity"),
         (node_groups(1), ZONE, "b", "volume-affinity"),
         (node_groups(1, 0), ZONE, "b", "inconclusive"),
         (node_groups(), ZONE, "b", "inconclusive"),

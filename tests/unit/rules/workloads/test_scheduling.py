@@ -9,10 +9,11 @@ from collections.abc import Iterator
 import pytest
 
 from pytest_k8sha.core.kubernetes.objects import Object
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads.disruptions import updates
-from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
+from pytest_k8sha.rules.workloads.model import Inventory, Workload
 from pytest_k8sha.rules.workloads.pod_placement import replacements, spread
 from pytest_k8sha.rules.workloads.scheduler import search
 from pytest_k8sha.rules.workloads.scheduler.topology import Topology
@@ -57,7 +58,7 @@ def test_the_remedy_for_a_conflict_keeps_the_constraint_over_zones() -> None:
     [failure] = bad(spread.replaceable(running(BOTH, 18)))
     assert failure.code == "constraints-conflict:node"
     assert f"{failure.location.field}.whenUnsatisfiable: ScheduleAnyway" in failure.remedy
-    relaxed = [constraint(HOST, whenUnsatisfiable="ScheduleAnyway"), constraint(ZONE)]
+    relaxed = [constraint(HOSTNAME, whenUnsatisfiable="ScheduleAnyway"), constraint(ZONE)]
     assert failure.location.field.endswith("[0]")
     for rule in (spread.replaceable, spread.spread_constraints):
         assert outcome(rule(running({"topologySpreadConstraints": relaxed}, 18))) == "passed"
@@ -80,14 +81,14 @@ def test_the_remedy_for_a_conflict_keeps_the_constraint_over_zones() -> None:
         (
             {
                 "topologySpreadConstraints": [
-                    constraint(HOST),
+                    constraint(HOSTNAME),
                     constraint(ZONE, matchLabelKeys=[REVISION]),
                 ]
             },
             4,
             "inconclusive",
         ),
-        ({"affinity": {"podAffinity": anti(HOST)["podAntiAffinity"]}}, 3, "inconclusive"),
+        ({"affinity": {"podAffinity": anti(HOSTNAME)["podAntiAffinity"]}}, 3, "inconclusive"),
     ],
 )
 def test_an_update_is_no_pass_if_the_scheduler_may_refuse_its_extra_pod(
@@ -125,11 +126,11 @@ def test_an_autoscaler_can_resolve_a_conflict() -> None:
 @pytest.mark.parametrize(
     ("pod", "replicas", "size", "expected"),
     [
-        ({"affinity": anti(HOST)}, 3, 6, []),
-        ({"affinity": anti(HOST)}, 5, 6, ["no-spare-node:zone"]),
+        ({"affinity": anti(HOSTNAME)}, 3, 6, []),
+        ({"affinity": anti(HOSTNAME)}, 5, 6, ["no-spare-node:zone"]),
         (HOST_PORT, 3, 3, ["no-spare-node:node", "no-spare-node:zone"]),
         ({"topologySpreadConstraints": [constraint(ZONE)]}, 6, 7, []),
-        ({"affinity": anti(HOST), "topologySpreadConstraints": [constraint(ZONE)]}, 6, 12, []),
+        ({"affinity": anti(HOSTNAME), "topologySpreadConstraints": [constraint(ZONE)]}, 6, 12, []),
     ],
 )
 def test_one_pod_for_each_node(pod: Object, replicas: int, size: int, expected: list[str]) -> None:
@@ -140,7 +141,7 @@ def test_one_pod_for_each_node(pod: Object, replicas: int, size: int, expected: 
 def test_anti_affinity_and_a_constraint_exclude_each_other() -> None:
     """Zones of four, four and one nodes: the small zone must get the next pod, and has no free node."""
     subject = running(
-        {"affinity": anti(HOST), "topologySpreadConstraints": [constraint(ZONE)]}, 5, 12
+        {"affinity": anti(HOSTNAME), "topologySpreadConstraints": [constraint(ZONE)]}, 5, 12
     )
     subject.nodes = [
         node
@@ -152,7 +153,7 @@ def test_anti_affinity_and_a_constraint_exclude_each_other() -> None:
 
 def test_a_zonal_volume_and_a_constraint_over_nodes_exclude_each_other() -> None:
     """The other node of the zone has a replica, while nodes of other zones have none."""
-    subject = database([0, 3, 1], pod={"topologySpreadConstraints": [constraint(HOST)]})
+    subject = database([0, 3, 1], pod={"topologySpreadConstraints": [constraint(HOSTNAME)]})
     assert codes(spread.replaceable(subject)) == ["volumes-exceed-max-skew:node"]
 
 
@@ -160,7 +161,7 @@ def test_a_zonal_volume_and_a_constraint_over_nodes_exclude_each_other() -> None
     ("pod", "skipped"),
     [
         ({"nodeSelector": {ZONE: "zone-0"}}, "zones"),
-        ({"nodeSelector": {HOST: "node-0"}}, "nodes"),
+        ({"nodeSelector": {HOSTNAME: "node-0"}}, "nodes"),
         ({"tolerations": [{"operator": "Exists"}]}, "nodes"),
     ],
 )
@@ -180,8 +181,8 @@ def test_a_replica_that_cannot_leave_is_named(pod: Object, skipped: str) -> None
 @pytest.mark.parametrize(
     ("pod", "other"),
     [
-        ({"affinity": anti(HOST, selector=OTHERS)}, {}),
-        ({}, {"affinity": anti(HOST, selector=MINE)}),
+        ({"affinity": anti(HOSTNAME, selector=OTHERS)}, {}),
+        ({}, {"affinity": anti(HOSTNAME, selector=MINE)}),
         (HOST_PORT, HOST_PORT),
         ({"topologySpreadConstraints": [constraint(ZONE, labelSelector=OTHERS)]}, {}),
     ],
@@ -201,9 +202,9 @@ def test_too_many_placements_are_no_pass(monkeypatch: pytest.MonkeyPatch) -> Non
 @pytest.mark.parametrize(
     ("existing", "replicas", "required"),
     [
-        ([], 3, {HOST, ZONE}),
+        ([], 3, {HOSTNAME, ZONE}),
         ([], 18, {ZONE}),
-        ([constraint(HOST, nodeTaintsPolicy="Ignore")], 18, {HOST}),
+        ([constraint(HOSTNAME, nodeTaintsPolicy="Ignore")], 18, {HOSTNAME}),
     ],
 )
 def test_the_patch_spreads_the_pods_and_blocks_no_drain(
@@ -219,7 +220,7 @@ def test_the_patch_spreads_the_pods_and_blocks_no_drain(
         c["topologyKey"] for c in constraints if c["whenUnsatisfiable"] == "DoNotSchedule"
     } == required
     for failure in bad(spread.spread_constraints(subject)):
-        key = ZONE if failure.code.endswith(":zone") else HOST
+        key = ZONE if failure.code.endswith(":zone") else HOSTNAME
         assert ("whenUnsatisfiable: DoNotSchedule" in failure.remedy) is (key in required)
     for check in (spread.check_constraints, replacements.check_replaceable):
         check(running(pod, replicas), judge)
@@ -257,19 +258,19 @@ def test_the_search_agrees_with_trying_every_node(seed: int) -> None:
     rng = random.Random(seed)  # noqa: S311 - reproducible
     zones = [0, 1, *rng.choices(range(3), k=rng.randint(1, 6))]
     rules = rng.sample(
-        [(HOST, rng.choice((0, 1, 1, 2))), (ZONE, rng.choice((1, 1, 2)))], rng.choice((1, 2, 2))
+        [(HOSTNAME, rng.choice((0, 1, 1, 2))), (ZONE, rng.choice((1, 1, 2)))], rng.choice((1, 2, 2))
     )
     replicas = rng.randint(2, min(5, len(zones)))
     places = (
         rng.sample(range(len(zones)), replicas)
-        if (HOST, 0) in rules
+        if (HOSTNAME, 0) in rules
         else rng.choices(range(len(zones)), k=replicas)
     )
     constraints = [constraint(key, maxSkew=skew) for key, skew in rules if skew]
     subject = web(
         {
             "topologySpreadConstraints": constraints,
-            "affinity": anti(HOST) if (HOST, 0) in rules else {},
+            "affinity": anti(HOSTNAME) if (HOSTNAME, 0) in rules else {},
         }
     )
     cluster_nodes, own = nodes(len(zones)), pods(subject, *(f"node-{place}" for place in places))
@@ -277,7 +278,7 @@ def test_the_search_agrees_with_trying_every_node(seed: int) -> None:
         node["metadata"]["labels"][ZONE] = f"zone-{zone}"
     topology = Topology(inventory(subject, nodes=cluster_nodes, pods=own))
     obstacles = list(search.Scheduling(topology, subject, own, replicas).obstacles())
-    for key, domains in ((HOST, list(range(len(zones)))), (ZONE, zones)):
+    for key, domains in ((HOSTNAME, list(range(len(zones)))), (ZONE, zones)):
         results = []
         for lost in set(domains):
             up = [node for node, domain in enumerate(domains) if domain != lost]

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.core.kubernetes.well_known_labels import CONTROL_PLANE, HOSTNAME, ZONE
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads.model import CONTROL_PLANE, HOST, ZONE
 from pytest_k8sha.rules.workloads.pod_placement import spread
 from tests.unit.workload_sample import (
     bad,
@@ -50,19 +50,23 @@ def anti(key: str, how: str = "required", selector: Any = MINE) -> dict[str, Any
     [
         ({}, Verdict.FAILED, Verdict.FAILED, "missing-spread-constraint"),
         (
-            {"topologySpreadConstraints": [constraint(HOST), constraint(ZONE)]},
+            {"topologySpreadConstraints": [constraint(HOSTNAME), constraint(ZONE)]},
             Verdict.PASSED,
             Verdict.PASSED,
             "",
         ),
         (
-            {"topologySpreadConstraints": [constraint(HOST)]},
+            {"topologySpreadConstraints": [constraint(HOSTNAME)]},
             Verdict.PASSED,
             Verdict.FAILED,
             "missing-spread-constraint",
         ),
         (
-            {"topologySpreadConstraints": [constraint(HOST, whenUnsatisfiable="ScheduleAnyway")]},
+            {
+                "topologySpreadConstraints": [
+                    constraint(HOSTNAME, whenUnsatisfiable="ScheduleAnyway")
+                ]
+            },
             Verdict.FAILED,
             Verdict.FAILED,
             "spread-not-enforced",
@@ -70,7 +74,7 @@ def anti(key: str, how: str = "required", selector: Any = MINE) -> dict[str, Any
         (
             {
                 "topologySpreadConstraints": [
-                    constraint(HOST, maxSkew=3),
+                    constraint(HOSTNAME, maxSkew=3),
                     constraint(ZONE, maxSkew=3),
                 ]
             },
@@ -81,7 +85,7 @@ def anti(key: str, how: str = "required", selector: Any = MINE) -> dict[str, Any
         (
             {
                 "topologySpreadConstraints": [
-                    constraint(HOST, maxSkew=3),
+                    constraint(HOSTNAME, maxSkew=3),
                     constraint(ZONE, maxSkew=2),
                 ]
             },
@@ -91,20 +95,20 @@ def anti(key: str, how: str = "required", selector: Any = MINE) -> dict[str, Any
         ),
         ({"affinity": anti(ZONE)}, Verdict.PASSED, Verdict.PASSED, ""),
         (
-            {"topologySpreadConstraints": [constraint(HOST, labelSelector=OTHERS)]},
+            {"topologySpreadConstraints": [constraint(HOSTNAME, labelSelector=OTHERS)]},
             Verdict.FAILED,
             Verdict.FAILED,
             "spread-selector-mismatch",
         ),
         (
-            {"topologySpreadConstraints": [constraint(HOST, labelSelector=None)]},
+            {"topologySpreadConstraints": [constraint(HOSTNAME, labelSelector=None)]},
             Verdict.FAILED,
             Verdict.FAILED,
             "spread-selector-mismatch",
         ),
-        ({"affinity": anti(HOST)}, Verdict.PASSED, Verdict.FAILED, "missing-spread-constraint"),
+        ({"affinity": anti(HOSTNAME)}, Verdict.PASSED, Verdict.FAILED, "missing-spread-constraint"),
         (
-            {"affinity": anti(HOST, "preferred")},
+            {"affinity": anti(HOSTNAME, "preferred")},
             Verdict.FAILED,
             Verdict.FAILED,
             "spread-not-enforced",
@@ -133,7 +137,7 @@ def test_required_over_nodes_and_preferred_over_zones(
     places: tuple[int, ...], verdict: Verdict
 ) -> None:
     """That is a note while the replicas run in several zones, and a failure over zones alone once they do not."""
-    affinity = anti(HOST)["podAntiAffinity"] | anti(ZONE, "preferred")["podAntiAffinity"]
+    affinity = anti(HOSTNAME)["podAntiAffinity"] | anti(ZONE, "preferred")["podAntiAffinity"]
     web = workload(pod={"affinity": {"podAntiAffinity": affinity}})
     found = inventory(web, nodes=nodes(9), pods=pods(web, *(f"node-{place}" for place in places)))
     assert [one.verdict for one in spread.spread_constraints(found)] == [Verdict.PASSED, verdict]
@@ -143,7 +147,7 @@ def test_required_over_nodes_and_preferred_over_zones(
     ("key", "values", "expected"),
     [
         (ZONE, ["zone-0", "zone-1"], [Verdict.PASSED, Verdict.PASSED]),
-        (HOST, ["node-0", "node-3"], [Verdict.PASSED, Verdict.FAILED]),
+        (HOSTNAME, ["node-0", "node-3"], [Verdict.PASSED, Verdict.FAILED]),
         (ZONE, ["zone-0", "zone-0"], [Verdict.FAILED, Verdict.FAILED]),
     ],
 )
@@ -190,7 +194,7 @@ def test_a_lost_zone_must_not_count_as_empty() -> None:
 
 def test_required_anti_affinity_needs_one_place_more() -> None:
     """Three replicas on three nodes cannot be replaced; on four they can."""
-    found = workload(pod={"affinity": anti(HOST)})
+    found = workload(pod={"affinity": anti(HOSTNAME)})
     assert [one.verdict for one in spread.replaceable(inventory(found))] == [Verdict.FAILED]
     assert [
         one.verdict for one in spread.replaceable(inventory(found, nodes=nodes(4, zones=4)))
@@ -200,13 +204,13 @@ def test_required_anti_affinity_needs_one_place_more() -> None:
 def test_a_node_that_refuses_its_pods_is_no_place_for_a_replacement() -> None:
     """A tainted control plane beside three nodes leaves no room for a fourth pod, unless the pods tolerate the taint:
     by their template, or by what admission gave them."""
-    made, four = workload(pod={"affinity": anti(HOST)}), nodes(4, zones=4)
+    made, four = workload(pod={"affinity": anti(HOSTNAME)}), nodes(4, zones=4)
     four[3]["spec"] = {"taints": [{"key": CONTROL_PLANE, "effect": "NoSchedule"}]}
     tolerations = [{"key": CONTROL_PLANE, "operator": "Exists"}]
     assert [one.verdict for one in spread.replaceable(inventory(made, nodes=four))] == [
         Verdict.FAILED
     ]
-    tolerant = workload(pod={"affinity": anti(HOST), "tolerations": tolerations})
+    tolerant = workload(pod={"affinity": anti(HOSTNAME), "tolerations": tolerations})
     assert [one.verdict for one in spread.replaceable(inventory(tolerant, nodes=four))] == [
         Verdict.PASSED
     ]
@@ -255,7 +259,7 @@ def test_pods_that_are_being_deleted_do_not_count() -> None:
     web = workload()
     placed = pods(web, "node-0", "node-1")
     placed[0]["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
-    assert spread.placed(inventory(web, pods=placed), web, HOST) == {"node-1": 1}
+    assert spread.placed(inventory(web, pods=placed), web, HOSTNAME) == {"node-1": 1}
 
 
 def test_a_cordoned_node_is_still_in_its_zone() -> None:

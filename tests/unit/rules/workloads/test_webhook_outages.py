@@ -12,7 +12,8 @@ import pytest
 from pytest_k8sha.clusters.providers.local.certs import Authority
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.objects import Object
-from pytest_k8sha.rules.workloads.admission import match_conditions, webhooks
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
+from pytest_k8sha.rules.workloads.admission import match_conditions
 from pytest_k8sha.rules.workloads.admission.match_conditions import Partial
 from pytest_k8sha.suites.availability.control_plane import webhook_configuration
 
@@ -31,7 +32,7 @@ def webhook(
     }
     service = {"namespace": name, "name": name, **more.pop("service", {})}
     selector = (
-        [{"key": webhooks.NAME_LABEL, "operator": "In", "values": namespaces}] if namespaces else []
+        [{"key": NAMESPACE_NAME, "operator": "In", "values": namespaces}] if namespaces else []
     )
     return {
         "name": name,

@@ -12,6 +12,7 @@ import pytest
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube.streaming.execute import Executed
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, TransportError
+from pytest_k8sha.core.kubernetes.well_known_labels import CONTROL_PLANE
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.journal import Journal, read
 from pytest_k8sha.faults.chaos import preflight
@@ -26,7 +27,7 @@ from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.faults.probes.traffic import Traffic
 from pytest_k8sha.reports.sections.timeline import Timeline
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads.model import CONTROL_PLANE, Workload
+from pytest_k8sha.rules.workloads.model import Workload
 from pytest_k8sha.rules.workloads.networking import service_frontends
 from pytest_k8sha.rules.workloads.networking.service_frontends import ServiceFrontend
 from pytest_k8sha.suites.availability.disruptions import (

@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated
 from pytest_k8sha.core.kubernetes import pod_resources
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.suites.tenancy.admission import placement
 from pytest_k8sha.suites.tenancy.admission.placement import Node, placement_attempts
@@ -158,9 +159,7 @@ def test_each_way_to_a_reserved_node_names_it() -> None:
         for one in placement_attempts(Node("n1", ({**taint, "effect": "NoExecute"},)))
     }
     assert hard["nodeName"]["tolerations"] == [{"operator": "Exists"}]
-    assert {placement.escape_pods.HOST: "n1"} in [
-        spec.get("nodeSelector") for spec in hard.values()
-    ]
+    assert {HOSTNAME: "n1"} in [spec.get("nodeSelector") for spec in hard.values()]
 
 
 @pytest.mark.parametrize(

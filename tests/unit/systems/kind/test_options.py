@@ -13,7 +13,8 @@ from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.spec import from_options
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.kubernetes.image_names import full_name
-from pytest_k8sha.systems.kind.options import PROBE_IMAGE, ZONE, KindOptions
+from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
+from pytest_k8sha.systems.kind.options import PROBE_IMAGE, KindOptions
 
 
 def parsed(text: str) -> KindOptions:

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.rules.workloads.model import ZONE
+from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.systems.rook.failure_domains import monitor_problems, pool_problems
 
 THREE = {"replicated": {"size": 3}}

@@ -9,11 +9,11 @@ from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.objects import labels_of
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.rules.tenancy.network import evaluate, unevaluated
 from pytest_k8sha.rules.tenancy.network.addons import NETWORK_ADDONS
 from pytest_k8sha.rules.tenancy.network.calls.network import NO_ADDRESS, Endpoint
 from pytest_k8sha.rules.tenancy.network.endpoints import UDP, NamedPort, Namespace, Pod
-from pytest_k8sha.rules.tenancy.network.policy import NAME_LABEL
 from pytest_k8sha.rules.tenancy.network.resolvers import Connection
 from pytest_k8sha.rules.workloads.custom_kinds import controller_labels
 
@@ -192,7 +192,7 @@ class Decisions:
         if peer.namespace_selector is None or name in self._network.namespaces:
             return False
         # In manifests, ``default`` may stand for a namespace that is chosen later.
-        return name == "default" or peer.namespace_selector.keys != {NAME_LABEL}
+        return name == "default" or peer.namespace_selector.keys != {NAMESPACE_NAME}
 
 
 def _weakest(denials: Sequence[Denial]) -> Denial | None:
@@ -223,7 +223,7 @@ def _may_hold(block: IPBlock, pod: Pod) -> bool:
 
 def _possible_dns_endpoints() -> Iterator[Endpoint]:
     """Yields stand-ins for a cluster DNS whose pods are not known."""
-    namespace = Namespace("kube-system", {NAME_LABEL: "kube-system"})
+    namespace = Namespace("kube-system", {NAMESPACE_NAME: "kube-system"})
     for port in _DNS_POD_PORTS:
         named = (NamedPort("dns", port, UDP),)
         pod = Pod("the cluster DNS", namespace, NO_ADDRESS, {"k8s-app": "kube-dns"}, ports=named)

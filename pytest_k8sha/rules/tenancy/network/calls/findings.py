@@ -9,12 +9,13 @@ from pytest_k8sha.clusters.dependencies.graph import parts_of
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.selectors import text
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.tenancy.messages import listed
 from pytest_k8sha.rules.tenancy.network.calls import peers
 from pytest_k8sha.rules.tenancy.network.calls.decisions import Decisions, Denial
 from pytest_k8sha.rules.tenancy.network.calls.declared import Call, declared_calls
-from pytest_k8sha.rules.tenancy.network.policy import NAME_LABEL, policy_ref
+from pytest_k8sha.rules.tenancy.network.policy import policy_ref
 from pytest_k8sha.rules.workloads.custom_kinds import controller_labels
 from pytest_k8sha.rules.workloads.results import uncertain
 
@@ -177,5 +178,5 @@ def _as_peer(pod: Pod) -> str:
     if not labels:
         labels = {key: value for key, value in pod.labels.items() if key not in controller_labels()}
 
-    namespace = f"one peer with the namespaceSelector {NAME_LABEL}={pod.namespace.name}"
+    namespace = f"one peer with the namespaceSelector {NAMESPACE_NAME}={pod.namespace.name}"
     return f"{namespace} and the podSelector {text(labels)}" if labels else namespace

@@ -14,8 +14,8 @@ from pytest_k8sha.core.kubernetes.label_index import LabelIndex, SelectorIndex
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Namespace, Pod
-from pytest_k8sha.rules.tenancy.network.policy import NAME_LABEL
 from pytest_k8sha.rules.workloads.pod_specs.ports import target_of
 
 if TYPE_CHECKING:
@@ -67,7 +67,7 @@ class Network:
         known = {}
         for obj in self.objects("", "Namespace"):
             name = name_of(obj)
-            known[name] = Namespace(name, {**labels_of(obj), NAME_LABEL: name})
+            known[name] = Namespace(name, {**labels_of(obj), NAMESPACE_NAME: name})
         return known
 
     @cached_property
@@ -160,7 +160,7 @@ class Network:
 
     def _pod(self, workload: str, obj: Object) -> Pod:
         _, name, _ = parts_of(workload)
-        namespace = self.namespaces.get(name) or Namespace(name, {NAME_LABEL: name})
+        namespace = self.namespaces.get(name) or Namespace(name, {NAMESPACE_NAME: name})
         metadata = {"name": workload, "labels": labels_of(obj)}
         status = {"podIP": value_at(obj, "status.podIP") or NO_ADDRESS}
         return Pod.of({"metadata": metadata, "spec": obj["spec"], "status": status}, namespace)

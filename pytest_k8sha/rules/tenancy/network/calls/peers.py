@@ -6,8 +6,9 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.rules.tenancy.network.calls.decisions import rules_for
-from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, NAME_LABEL, policy_ref
+from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, policy_ref
 from pytest_k8sha.rules.workloads.results import uncertain
 
 if TYPE_CHECKING:
@@ -52,7 +53,7 @@ def _misnamed_namespaces(network: Network, rule: Rule) -> Iterator[tuple[str, tu
             is_selected = any(other.matches(namespace.labels) for other in selectors)
             if not is_selected and matches_no_namespace(network, selector):
                 seen = f"the namespaceSelector {selector} matches no namespace, not even {name}"
-                yield name, (seen, f"if that namespace is meant, select {NAME_LABEL}: {name}")
+                yield name, (seen, f"if that namespace is meant, select {NAMESPACE_NAME}: {name}")
 
 
 def _service_ports(network: Network, policy: Policy) -> Iterator[tuple[str, tuple[str, str]]]:

@@ -15,6 +15,7 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.node_status import is_schedulable
 from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import eventually
@@ -391,7 +392,7 @@ def pod_of(
     return {
         "metadata": {"name": name, "labels": dict(labels)},
         "spec": {
-            **({} if node is None else {"nodeSelector": {"kubernetes.io/hostname": node}}),
+            **({} if node is None else {"nodeSelector": {HOSTNAME: node}}),
             "terminationGracePeriodSeconds": 0,
             "automountServiceAccountToken": False,
             "enableServiceLinks": False,
