@@ -7,7 +7,6 @@ imports no client, no YAML and no HTTP.
 from __future__ import annotations
 
 import sys
-from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha import _compat
@@ -17,14 +16,15 @@ __version__ = "0.1.0"
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster as Cluster
     from pytest_k8sha.clusters.fleet import Fleet as Fleet
-    from pytest_k8sha.clusters.kube.streaming.execute import Executed as Executed
+    from pytest_k8sha.clusters.kube.streaming.execute import ExecResult as ExecResult
     from pytest_k8sha.clusters.methods.backup_verbs import NamespaceBackup as NamespaceBackup
-    from pytest_k8sha.clusters.methods.resilience_verbs import Users as Users
+    from pytest_k8sha.clusters.methods.resilience_verbs import TrafficResult as TrafficResult
     from pytest_k8sha.clusters.methods.write_verbs import Writes as Writes
     from pytest_k8sha.clusters.verbs.http_messages import RequestFailed as RequestFailed
     from pytest_k8sha.clusters.verbs.http_messages import Response as Response
     from pytest_k8sha.core.assertions.answers import AccessResult as AccessResult
     from pytest_k8sha.core.assertions.answers import ReachResult as ReachResult
+    from pytest_k8sha.core.errors import ApiError as ApiError
     from pytest_k8sha.core.errors import Inconclusive as Inconclusive
     from pytest_k8sha.core.errors import K8shaError as K8shaError
     from pytest_k8sha.core.errors import NotEvaluated as NotEvaluated
@@ -46,10 +46,17 @@ if TYPE_CHECKING:
         FederationPlan as FederationPlan,
     )
     from pytest_k8sha.disaster_recovery.multicluster.overview import Overview as Overview
+    from pytest_k8sha.faults.chaos.engines.registry import engine_for as engine_for
+    from pytest_k8sha.faults.chaos.experiment import Experiment as Experiment
+    from pytest_k8sha.faults.chaos.spec import experiment_spec as experiment_spec
     from pytest_k8sha.faults.probes.api import apiread as apiread
     from pytest_k8sha.faults.probes.api import apiwrite as apiwrite
     from pytest_k8sha.faults.probes.availability import Probe as Probe
+    from pytest_k8sha.faults.probes.data_loss.ledger import Ledger as Ledger
+    from pytest_k8sha.faults.probes.data_loss.stores import ConfigMapStore as ConfigMapStore
+    from pytest_k8sha.faults.probes.data_loss.writer import LedgerWriter as LedgerWriter
     from pytest_k8sha.faults.probes.enforced_probe import availability as availability
+    from pytest_k8sha.faults.probes.interval import Interval as Interval
     from pytest_k8sha.faults.probes.pod_target import inside as inside
     from pytest_k8sha.faults.probes.target import Target as Target
     from pytest_k8sha.plugin.fixture_support.chaos_fixture import Chaos as Chaos
@@ -63,9 +70,14 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.guests.model import Guest as Guest
     from pytest_k8sha.rules.tenancy.tenant import Persona as Persona
     from pytest_k8sha.rules.tenancy.tenant import Tenant as Tenant
+    from pytest_k8sha.systems.chaos_mesh import build
     from pytest_k8sha.systems.helm.client import Helm as Helm
     from pytest_k8sha.systems.helm.releases.release import Release as Release
     from pytest_k8sha.systems.helm.releases.release import ReleaseFailed as ReleaseFailed
+
+    chaos_mesh = build
+    Executed = ExecResult
+    Users = TrafficResult
 
 
 _EXPORTS = {
@@ -84,13 +96,15 @@ _EXPORTS = {
     "Overview": "disaster_recovery.multicluster.overview:Overview",
     "Guest": "rules.tenancy.guests.model:Guest",
     "Probe": "faults.probes.availability:Probe",
-    "Users": "clusters.methods.resilience_verbs:Users",
+    "TrafficResult": "clusters.methods.resilience_verbs:TrafficResult",
+    "Users": "clusters.methods.resilience_verbs:TrafficResult",  # its earlier name
     "FederationEngine": "disaster_recovery.multicluster.engines:FederationEngine",
     "Chaos": "plugin.fixture_support.chaos_fixture:Chaos",
     "Options": "plugin.options:Options",
     "Applier": "plugin.fixture_support.fixture_helpers:Applier",
     "Diagnostics": "plugin.fixture_support.fixture_helpers:Diagnostics",
-    "Executed": "clusters.kube.streaming.execute:Executed",
+    "ExecResult": "clusters.kube.streaming.execute:ExecResult",
+    "Executed": "clusters.kube.streaming.execute:ExecResult",  # its earlier name
     "Inconclusive": "core.errors:Inconclusive",
     "K8shaError": "core.errors:K8shaError",
     "NotEvaluated": "core.errors:NotEvaluated",
@@ -111,9 +125,18 @@ _EXPORTS = {
     "Judge": "rules.judge:Judge",
     "Persona": "rules.tenancy.tenant:Persona",
     "Tenant": "rules.tenancy.tenant:Tenant",
+    "chaos_mesh": "systems.chaos_mesh:build",
     "Helm": "systems.helm.client:Helm",
     "Release": "systems.helm.releases.release:Release",
     "ReleaseFailed": "systems.helm.releases.release:ReleaseFailed",
+    "ApiError": "core.errors:ApiError",
+    "engine_for": "faults.chaos.engines.registry:engine_for",
+    "Experiment": "faults.chaos.experiment:Experiment",
+    "experiment_spec": "faults.chaos.spec:experiment_spec",
+    "Interval": "faults.probes.interval:Interval",
+    "Ledger": "faults.probes.data_loss.ledger:Ledger",
+    "ConfigMapStore": "faults.probes.data_loss.stores:ConfigMapStore",
+    "LedgerWriter": "faults.probes.data_loss.writer:LedgerWriter",
 }
 """Where each name of the block for type checkers is defined. A test keeps the two equal."""
 
@@ -125,7 +148,9 @@ def __getattr__(name: str) -> Any:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
     module, _, attribute = _EXPORTS[name].partition(":")
-    return getattr(import_module(f"pytest_k8sha.{module}"), attribute)
+    # As `from MODULE import NAME` does, `fromlist` imports the name if it is a submodule.
+    source = __import__(f"pytest_k8sha.{module}", fromlist=[attribute])
+    return getattr(source, attribute)
 
 
 def __dir__() -> list[str]:

@@ -107,8 +107,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.faults.meshes.mesh import ServiceMesh as ServiceMesh
     from pytest_k8sha.faults.probes.data_loss.ledger_stores import LedgerStore
     from pytest_k8sha.faults.probes.data_loss.stores import SqlRefused as SqlRefused
-    from pytest_k8sha.faults.probes.data_loss.writes import Outcome as Outcome
     from pytest_k8sha.faults.probes.data_loss.writes import Record as Record
+    from pytest_k8sha.faults.probes.data_loss.writes import WriteOutcome as WriteOutcome
     from pytest_k8sha.faults.probes.measurement import Measurement as Measurement
     from pytest_k8sha.faults.probes.metric_sources import MetricsClient as MetricsClient
     from pytest_k8sha.faults.probes.metric_sources import MetricSource as MetricSource
@@ -166,8 +166,12 @@ if TYPE_CHECKING:
         CertificateIssuer,
         TlsHost,
     )
+    from pytest_k8sha.suites.availability.stateful.storage import (
+        StorageHealthRule as StorageHealthRule,
+    )
     from pytest_k8sha.suites.restore.volumes import ClaimSource
 
+    Outcome = WriteOutcome
     begin_fault = begin
     end_fault = end
 
@@ -249,7 +253,8 @@ _EXPORTS = {
     "MetricSource": "faults.probes.metric_sources:MetricSource",
     "MetricsClient": "faults.probes.metric_sources:MetricsClient",
     "SqlRefused": "faults.probes.data_loss.stores:SqlRefused",
-    "Outcome": "faults.probes.data_loss.writes:Outcome",
+    "WriteOutcome": "faults.probes.data_loss.writes:WriteOutcome",
+    "Outcome": "faults.probes.data_loss.writes:WriteOutcome",  # its earlier name
     "Record": "faults.probes.data_loss.writes:Record",
     "AddressRange": "rules.address_ranges:AddressRange",
     "Membership": "rules.address_ranges:Membership",
@@ -288,6 +293,7 @@ _EXPORTS = {
     "Problem": "rules.workloads.resource_checks:Problem",
     "resource_check": "rules.workloads.resource_checks:resource_check",
     "RouteAPI": "rules.workloads.networking.route_apis:RouteAPI",
+    "StorageHealthRule": "suites.availability.stateful.storage:StorageHealthRule",
 }
 """Where each name of the block for type checkers is defined. A test keeps the two equal."""
 

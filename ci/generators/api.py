@@ -30,19 +30,8 @@ MODULES = {
 }
 """The modules whose ``__all__`` is public."""
 
-OTHER_NAMES = {
-    "pytest_k8sha.core.errors": ["ApiError"],
-    "pytest_k8sha.faults.chaos.engines.registry": ["engine_for"],
-    "pytest_k8sha.faults.chaos.experiment": ["Experiment"],
-    "pytest_k8sha.faults.chaos.spec": ["experiment_spec"],
-    "pytest_k8sha.faults.probes.interval": ["Interval"],
-    "pytest_k8sha.faults.probes.data_loss.ledger": ["Ledger"],
-    "pytest_k8sha.faults.probes.data_loss.stores": ["ConfigMapStore"],
-    "pytest_k8sha.faults.probes.data_loss.writer": ["LedgerWriter"],
-    "pytest_k8sha.suites.availability.stateful.storage": ["Storage"],
-    "pytest_k8sha.systems.chaos_mesh": ["build"],
-}
-"""What the manual and the examples import from other modules. A row here makes the name public."""
+EARLIER_NAMES = {"Executed", "Outcome", "TenantOrder", "Users"}
+"""Exported only so that earlier programs keep working and pass a type checker. The reference has the current names."""
 
 HEAD = """\
 # API reference
@@ -50,8 +39,8 @@ HEAD = """\
 As in Django, the offered API is what this reference lists. Later releases keep it working:
 
 - the [fixtures](#fixtures), [markers](#markers) and [hooks](#hooks) of the plugin;
-- the names of [`pytest_k8sha`](#pytest_k8sha), of [`pytest_k8sha.extension`](#pytest_k8shaextension) and of
-  [a few other modules](#other-modules), with the parameters and members below;
+- the names of [`pytest_k8sha`](#pytest_k8sha) and of [`pytest_k8sha.extension`](#pytest_k8shaextension),
+  with the parameters and members below;
 - the members that the manual describes for objects that these return, such as `failed` of `cluster.traffic(…)`;
 - the [options, settings, environment variables and commands](options.md), and the keys of their `--json` output;
 - the [check ids](checks.md), and the [cause codes](writing-checks.md) of findings;
@@ -75,8 +64,13 @@ Definition = ast.ClassDef | ast.FunctionDef | ast.Assign | ast.AnnAssign
 
 def offered() -> list[tuple[str, str]]:
     """Returns the module and the name of everything that users may import."""
-    names = {module: import_module(module).__all__ for module in MODULES} | OTHER_NAMES
-    return [(module, name) for module in names for name in sorted(names[module], key=str.lower)]
+    names = {module: import_module(module).__all__ for module in MODULES}
+    return [
+        (module, name)
+        for module in names
+        for name in sorted(names[module], key=str.lower)
+        if name not in EARLIER_NAMES
+    ]
 
 
 def page() -> str:
@@ -87,27 +81,20 @@ def page() -> str:
     sections: dict[str, list[str]] = {
         module: [f"## `{module}`", text] for module, text in MODULES.items()
     }
-    others = [
-        "## Other modules",
-        "The manual and the examples import these names. The rest of each module is private.",
-    ]
     for (name, _), modules in imports.items():
         statements = " or ".join(f"`from {module} import {name}`" for module in modules)
         entry = [f"### `{name}`", statements, *_describe(name, _value(modules[0], name))]
-        sections.get(modules[0], others).extend(entry)
+        sections[modules[0]].extend(entry)
     blocks = [
         HEAD.rstrip(),
         *_plugin(),
         *(block for section in sections.values() for block in section),
-        *others,
     ]
     return "\n\n".join(block for block in blocks if block) + "\n"
 
 
 def _value(module: str, name: str) -> Any:
-    if hasattr(import_module(module), name):
-        return getattr(import_module(module), name)
-    return import_module(f"{module}.{name}")
+    return getattr(import_module(module), name)
 
 
 def _plugin() -> Iterator[str]:

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import banner_operator
 import pytest
 
-from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha import ApiError
 
 
 @pytest.fixture(scope="session", autouse=True)

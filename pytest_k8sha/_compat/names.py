@@ -386,6 +386,7 @@ NAMES = {
     "faults.probes.cluster_health.managed_control_plane": {
         "SERVICES": "_compat.system_constants:SERVICES"
     },
+    "faults.probes.data_loss.writes": {"Outcome": "WriteOutcome"},
     "faults.probes.measured_duration": {"Spell": "MeasuredDuration"},
     "faults.probes.clients.pod_client": {
         "AGAIN": "RECONNECT_DELAY",
@@ -439,6 +440,8 @@ NAMES = {
         "SECOND": "core.kubernetes.go_durations:SECOND",
         "UNITS": "core.kubernetes.go_durations:UNITS",
     },
+    "clusters.kube.streaming.execute": {"Executed": "ExecResult"},
+    "clusters.methods.resilience_verbs": {"Users": "TrafficResult"},
     "clusters.providers.local.control": {
         "LocalFaults": "clusters.providers.local.faults:LocalFaults"
     },
@@ -613,6 +616,7 @@ NAMES = {
         "keep": "delete_session_pods",
     },
     "suites.availability.stateful.storage": {
+        "Storage": "StorageHealthRule",
         "Object": "core.kubernetes.objects:Object",
         "CEPH": "systems.rook.checks:CEPH",
         "LONGHORN": "systems.longhorn.checks:LONGHORN",

@@ -14,7 +14,7 @@ from pytest_k8sha.disaster_recovery.databases import operators
 from pytest_k8sha.disaster_recovery.databases.adapters import as_database
 from pytest_k8sha.disaster_recovery.databases.engine import Status
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase, TableConnection
-from pytest_k8sha.faults.probes.data_loss.writes import Outcome, Record
+from pytest_k8sha.faults.probes.data_loss.writes import Record, WriteOutcome
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.databases.operators import Connection, Database
@@ -85,26 +85,26 @@ class LeaderStore:
         """Returns the last known status of each member, or why it is not known. Any thread may call this."""
         return self._members.copy()
 
-    def write(self, seq: int, payload: bytes) -> Outcome:
+    def write(self, seq: int, payload: bytes) -> WriteOutcome:
         """Offers a write to each member in turn, until one does not refuse it."""
         for member, connection in self._connections.copy():
             outcome = (
                 connection.write(seq, payload)
                 if self._may_write(member, connection)
-                else Outcome.FAIL
+                else WriteOutcome.FAIL
             )
-            self._primary = member if outcome is Outcome.OK else ""
+            self._primary = member if outcome is WriteOutcome.OK else ""
             # Only its responses to writes show its role.
             if not isinstance(connection, TableConnection):
-                is_known = outcome is not Outcome.INFO
+                is_known = outcome is not WriteOutcome.INFO
                 self._members[member] = (
-                    Status(outcome is Outcome.OK) if is_known else "it did not confirm a write"
+                    Status(outcome is WriteOutcome.OK) if is_known else "it did not confirm a write"
                 )
-            if outcome is not Outcome.OK:
+            if outcome is not WriteOutcome.OK:
                 self._connections.rotate(-1)
-            if outcome is not Outcome.FAIL:  # only a refused write may be sent again
+            if outcome is not WriteOutcome.FAIL:  # only a refused write may be sent again
                 return outcome
-        return Outcome.FAIL
+        return WriteOutcome.FAIL
 
     def _may_write(self, member: str, connection: Connection) -> bool:
         """Whether a write may be sent to this member. Asks for its role if necessary, and remembers
@@ -140,7 +140,7 @@ class DatabaseStore:
             return str(first)
         return f"the {len(self.shards)} shards of {_title(first)}"
 
-    def write(self, seq: int, payload: bytes) -> Outcome:
+    def write(self, seq: int, payload: bytes) -> WriteOutcome:
         return self.shards[seq % len(self.shards)].write(seq, payload)
 
     def read(self) -> list[Record]:

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.faults.chaos.engines.registry import Engines
     from pytest_k8sha.rules.tenancy.tenant import TenancyModel
     from pytest_k8sha.suites.availability.networking.ingress_controllers import Finder
-    from pytest_k8sha.suites.availability.stateful.storage import Storage
+    from pytest_k8sha.suites.availability.stateful.storage import StorageHealthRule
 
 
 @pytest.hookspec
@@ -48,9 +48,9 @@ def pytest_k8sha_stateful_plugs(config: pytest.Config) -> Sequence[DatabaseOpera
 
 
 @pytest.hookspec
-def pytest_k8sha_storage_systems(config: pytest.Config) -> Sequence[Storage]:  # type: ignore[empty-body]
+def pytest_k8sha_storage_systems(config: pytest.Config) -> Sequence[StorageHealthRule]:  # type: ignore[empty-body]
     """Return additional storage systems with their rules, each a
-    `pytest_k8sha.suites.availability.stateful.storage.Storage`."""
+    `pytest_k8sha.suites.availability.stateful.storage.StorageHealthRule`."""
 
 
 @pytest.hookspec

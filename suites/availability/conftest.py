@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.suites.availability.broken_workloads import BrokenWorkloads
     from pytest_k8sha.suites.availability.disruptions.power_loss import PowerLosses
     from pytest_k8sha.suites.availability.networking.ingress_controllers import Finder
-    from pytest_k8sha.suites.availability.stateful.storage import Storage
+    from pytest_k8sha.suites.availability.stateful.storage import StorageHealthRule
     from pytest_k8sha.whatif.selection import WhatIf
 
 
@@ -193,7 +193,7 @@ def databases(
 
 
 @pytest.fixture(scope="session")
-def storage_systems(request: pytest.FixtureRequest) -> list[Storage]:
+def storage_systems(request: pytest.FixtureRequest) -> list[StorageHealthRule]:
     """Kinds of storage systems that plugins add."""
     answers = request.config.hook.pytest_k8sha_storage_systems(config=request.config)
     return [system for answer in answers for system in answer]

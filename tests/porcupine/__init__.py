@@ -15,7 +15,7 @@ from unittest import mock
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.disaster_recovery.databases import client_verdict
 from pytest_k8sha.faults.probes.data_loss.read_anomalies import History, find_anomalies
-from pytest_k8sha.faults.probes.data_loss.writes import Outcome
+from pytest_k8sha.faults.probes.data_loss.writes import WriteOutcome
 
 MISSING = "" if shutil.which("go") else "there is no Go to run Porcupine with"
 NEVER = 1 << 62
@@ -29,10 +29,10 @@ def operations(history: History) -> list[dict[str, int]]:
     events = [
         (w.invoked, w.settled, {"Add": 1 << w.seq})
         for w in history.writes
-        if w.outcome is Outcome.OK
+        if w.outcome is WriteOutcome.OK
     ]
     groups = defaultdict(list)
-    for write in (w for w in history.writes if w.outcome is Outcome.INFO):
+    for write in (w for w in history.writes if w.outcome is WriteOutcome.INFO):
         groups[tuple(one.values >> write.seq & 1 for one in history.reads)].append(write)
     events += [
         (max(w.invoked for w in writes), None, {"Add": sum(1 << w.seq for w in writes)})

@@ -74,7 +74,7 @@ def test_every_experiment_is_described() -> None:
 
 
 def test_the_api_reference_lists_what_examples_import() -> None:
-    """Every name that the manual or an example imports is public. Add others to OTHER_NAMES in ci/generators/api.py."""
+    """Every name that the manual or an example imports is public."""
     examples = [path for path in (ROOT / "examples").rglob("*") if path.suffix in {".py", ".md"}]
     offered = set(record.imported(ROOT / "docs" / "api.md"))
     shown = {

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol, overload
 
 from pytest_k8sha.clusters.kube import simulated_nodes
-from pytest_k8sha.clusters.kube.streaming.execute import Executed, execute
+from pytest_k8sha.clusters.kube.streaming.execute import ExecResult, execute
 from pytest_k8sha.clusters.kube.streaming.forward import Forward
 from pytest_k8sha.clusters.verbs import command as kubectl
 from pytest_k8sha.clusters.verbs import conditions, container_logs
@@ -298,7 +298,7 @@ class Verbs:
         container: str = "",
         stdin: bytes = b"",
         timeout: float = 30.0,
-    ) -> Executed:
+    ) -> ExecResult:
         """Runs a command in a pod of the object, and returns ``code``, ``stdout`` and ``stderr``::
 
             result = cluster.execute("deployment/shop", "cat /etc/hostname")

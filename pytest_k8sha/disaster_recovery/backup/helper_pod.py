@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.cleanup import volume_cleanup
-from pytest_k8sha.clusters.kube.streaming.execute import Executed, execute
+from pytest_k8sha.clusters.kube.streaming.execute import ExecResult, execute
 from pytest_k8sha.core.errors import ApiError, Inconclusive
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.kubernetes.quantity import parse
@@ -100,7 +100,7 @@ class HelperPod:
     name: str
     namespace: str
 
-    def run(self, script: str, *arguments: str, timeout: float) -> Executed:
+    def run(self, script: str, *arguments: str, timeout: float) -> ExecResult:
         """Runs a shell script with arguments. Raises the errors of
         `pytest_k8sha.clusters.kube.streaming.execute.execute`."""
         return execute(

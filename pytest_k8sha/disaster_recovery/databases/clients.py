@@ -14,7 +14,7 @@ from pytest_k8sha.core.kubernetes.pod_status import container_statuses, is_servi
 from pytest_k8sha.disaster_recovery.databases.engine import Server
 from pytest_k8sha.faults.probes.data_loss.read_anomalies import Read, as_bits
 from pytest_k8sha.faults.probes.data_loss.stores import TIMEOUT, SqlRefused
-from pytest_k8sha.faults.probes.data_loss.writes import Outcome
+from pytest_k8sha.faults.probes.data_loss.writes import WriteOutcome
 from pytest_k8sha.faults.probes.polling import Poller
 
 if TYPE_CHECKING:
@@ -114,9 +114,9 @@ class EndpointClient(_Client):
         with self.ledger.write() as attempt:
             try:
                 session.write(self.table, attempt.seq, attempt.payload)
-                attempt.outcome = Outcome.OK
+                attempt.outcome = WriteOutcome.OK
             except SqlRefused as error:
-                attempt.outcome, refusal = Outcome.FAIL, error
+                attempt.outcome, refusal = WriteOutcome.FAIL, error
 
         if refusal:
             raise refusal

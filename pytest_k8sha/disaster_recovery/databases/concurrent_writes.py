@@ -33,7 +33,7 @@ from pytest_k8sha.faults.probes.data_loss.split_brain import (
     find_split_brain,
     taken,
 )
-from pytest_k8sha.faults.probes.data_loss.writes import Attempt, Outcome, Record
+from pytest_k8sha.faults.probes.data_loss.writes import Attempt, Record, WriteOutcome
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.measurement import Measurement
 
@@ -98,7 +98,9 @@ class MemberWrites:
 
     def periods(self) -> list[list[AcknowledgedWrite]]:
         """Returns the acknowledged writes, split wherever the member refused one."""
-        refused = [attempt.seq for attempt in self.attempts() if attempt.outcome is Outcome.FAIL]
+        refused = [
+            attempt.seq for attempt in self.attempts() if attempt.outcome is WriteOutcome.FAIL
+        ]
         return [
             list(writes)
             for _, writes in groupby(self.taken(), lambda write: bisect(refused, write.seq))
@@ -305,7 +307,7 @@ class ConcurrentWrites:
         """Whether a write to the original leader ended without an acknowledgement between these times."""
         attempts = self._original_leader.attempts()
         return any(
-            a.outcome is not Outcome.OK and start < (a.settled or 0.0) <= end for a in attempts
+            a.outcome is not WriteOutcome.OK and start < (a.settled or 0.0) <= end for a in attempts
         )
 
     def halt(self, since: float, writers: Sequence[MemberWrites] = ()) -> Interval | None:
@@ -435,7 +437,7 @@ class ConcurrentWrites:
 
 def _answered(attempt: Attempt) -> bool:
     """Whether the member acknowledged or refused the write, so that its result is known."""
-    return attempt.outcome is not Outcome.INFO
+    return attempt.outcome is not WriteOutcome.INFO
 
 
 def _has_responded(member: MemberWrites, since: float) -> bool:
@@ -443,8 +445,8 @@ def _has_responded(member: MemberWrites, since: float) -> bool:
 
 
 def _has_acknowledged(writer: MemberWrites) -> bool:
-    return any(attempt.outcome is Outcome.OK for attempt in writer.attempts())
+    return any(attempt.outcome is WriteOutcome.OK for attempt in writer.attempts())
 
 
 def _failures(writer: MemberWrites) -> list[Attempt]:
-    return [attempt for attempt in writer.attempts() if attempt.outcome is not Outcome.OK]
+    return [attempt for attempt in writer.attempts() if attempt.outcome is not WriteOutcome.OK]

@@ -11,7 +11,7 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
-    from pytest_k8sha.faults.probes.data_loss.writes import Outcome, Record
+    from pytest_k8sha.faults.probes.data_loss.writes import Record, WriteOutcome
 
 ELECTION_TIMEOUT = 10.0
 """Seconds to wait for a single primary before the writes are read back."""
@@ -27,11 +27,11 @@ class Connection(Protocol):
     `Database.connect` returns it. The checks call it like this::
 
         with contextlib.closing(database.connect(primary, "ledger")) as connection:
-            if connection.write(1, b"first") is Outcome.OK:
+            if connection.write(1, b"first") is WriteOutcome.OK:
                 assert Record(1, b"first") in connection.read()
     """
 
-    def write(self, seq: int, payload: bytes) -> Outcome:
+    def write(self, seq: int, payload: bytes) -> WriteOutcome:
         """Returns ``OK`` if the write was acknowledged, ``FAIL`` if it certainly changed nothing (as on a replica), and
         ``INFO`` if the result is unknown. Reconnects if the connection was lost."""
 

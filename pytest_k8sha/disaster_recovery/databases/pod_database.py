@@ -22,7 +22,7 @@ from pytest_k8sha.core.wait import parallel_map, wait_at_most
 from pytest_k8sha.disaster_recovery.databases.database import Connection, primary_of
 from pytest_k8sha.disaster_recovery.databases.engine import DATABASE_ENGINES, Login, Server
 from pytest_k8sha.faults.probes.data_loss.stores import TIMEOUT, SqlRefused
-from pytest_k8sha.faults.probes.data_loss.writes import Outcome, Record
+from pytest_k8sha.faults.probes.data_loss.writes import Record, WriteOutcome
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -378,14 +378,14 @@ class TableConnection:
         self._session = database.session(member, TIMEOUT)
         self._terms: dict[int, str] = {}
 
-    def write(self, seq: int, payload: bytes) -> Outcome:
+    def write(self, seq: int, payload: bytes) -> WriteOutcome:
         try:
             self._terms[seq] = self._session.write(self._table, seq, payload)
         except SqlRefused:
-            return Outcome.FAIL
+            return WriteOutcome.FAIL
         except K8shaError:
-            return Outcome.INFO
-        return Outcome.OK
+            return WriteOutcome.INFO
+        return WriteOutcome.OK
 
     def read(self) -> list[Record]:
         # It may take longer than a write.

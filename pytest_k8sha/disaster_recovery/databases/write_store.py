@@ -13,7 +13,7 @@ from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.disaster_recovery.databases import discovery
 from pytest_k8sha.disaster_recovery.databases.database import await_primary, primary_of
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
-from pytest_k8sha.faults.probes.data_loss.writes import Outcome, Record
+from pytest_k8sha.faults.probes.data_loss.writes import Record, WriteOutcome
 from pytest_k8sha.faults.service_tests.writes.store import ClusterStore, StoreUnavailable
 
 if TYPE_CHECKING:
@@ -39,12 +39,12 @@ class DatabaseStore(ClusterStore):
         with _unavailable_on_error():
             member, connection = self._take_connection()
             outcome = connection.write(seq, payload)
-            if outcome is Outcome.OK:
+            if outcome is WriteOutcome.OK:
                 self._idle.append((member, connection))
                 return
             connection.close()
 
-        verb = "refused" if outcome is Outcome.FAIL else "did not acknowledge"
+        verb = "refused" if outcome is WriteOutcome.FAIL else "did not acknowledge"
         raise StoreUnavailable(f"{member} {verb} the write")
 
     def read(self) -> list[Record]:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters import helper_pods, pod_ids
 from pytest_k8sha.clusters.helper_pods import create as create
-from pytest_k8sha.clusters.kube.streaming.execute import Executed, execute
+from pytest_k8sha.clusters.kube.streaming.execute import ExecResult, execute
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
@@ -150,7 +150,7 @@ def agent(cluster: Cluster, pod: Manifest) -> Agent:
     return Agent(cluster.client, Pod.of(pod, Namespace(pod["metadata"]["namespace"])), PORT)
 
 
-def call(client: Client, pod: Manifest, *arguments: str, container: str = "") -> Executed:
+def call(client: Client, pod: Manifest, *arguments: str, container: str = "") -> ExecResult:
     """Runs agnhost in the running ``container`` (default: the only one). Raises `ApiError` and `TransportError`, and
     `Inconclusive` if the binary is missing."""
     meta = pod["metadata"]

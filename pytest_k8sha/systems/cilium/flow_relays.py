@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.streaming.execute import Executed, execute
+from pytest_k8sha.clusters.kube.streaming.execute import ExecResult, execute
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.network.addresses import join_host_port
 from pytest_k8sha.extension import FlowRelay, Inconclusive, name_of
@@ -19,7 +19,7 @@ CONNECTED = ("NODE_CONNECTED", 1)
 """The state of a connected node, as its name or its number."""
 
 
-def connected_nodes(result: Executed) -> set[str]:
+def connected_nodes(result: ExecResult) -> set[str]:
     """Parses the result of `hubble list nodes`. A relay that does not listen has no peers. Raises `Inconclusive` for
     any other error."""
     if result.code and "connection refused" in result.stderr:

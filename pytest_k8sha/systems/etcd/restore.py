@@ -22,9 +22,9 @@ from pytest_k8sha.extension import (
     Finding,
     Inconclusive,
     K8shaError,
-    Outcome,
     UsageError,
     WaitTimeout,
+    WriteOutcome,
     eventually,
     name_of,
     nonce,
@@ -36,7 +36,7 @@ from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
 from pytest_k8sha.faults.probes.data_loss.stores import ConfigMapStore
 from pytest_k8sha.faults.probes.data_loss.writer import LedgerWriter
 from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.faults.probes.sample import Outcome as Sent
+from pytest_k8sha.faults.probes.sample import WriteOutcome as Sent
 from pytest_k8sha.systems.etcd import (
     content,
     foreign_snapshot,
@@ -241,7 +241,7 @@ def _await_acknowledged(ledger: Ledger, count: int) -> None:
 
 
 def _count_acknowledged(ledger: Ledger) -> int:
-    return sum(attempt.outcome is Outcome.OK for attempt in list(ledger.attempts.values()))
+    return sum(attempt.outcome is WriteOutcome.OK for attempt in list(ledger.attempts.values()))
 
 
 def new_snapshot(

@@ -17,7 +17,11 @@ from pytest_k8sha.extension import (
     value_at,
 )
 from pytest_k8sha.rules.workloads.resource_checks import combine
-from pytest_k8sha.suites.availability.stateful.storage import COPIES, REDUNDANCY_CONTROLS, Storage
+from pytest_k8sha.suites.availability.stateful.storage import (
+    COPIES,
+    REDUNDANCY_CONTROLS,
+    StorageHealthRule,
+)
 from pytest_k8sha.systems.longhorn import placement, recurring_jobs
 from pytest_k8sha.systems.longhorn.recurring_jobs import API_VERSION, LINKED_CLONE
 
@@ -134,7 +138,7 @@ def _volume_problems(volume: Object) -> Iterator[str]:
         yield Problem(f"it is {robustness}", f"unhealthy:{robustness}")
 
 
-_VOLUMES = Storage(
+_VOLUMES = StorageHealthRule(
     "longhorn.io/v1beta2",
     "Volume",
     f"{COPIES} replicas of every volume, all healthy",

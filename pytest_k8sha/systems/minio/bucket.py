@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.extension import (
     Inconclusive,
-    Outcome,
     Record,
     RequestError,
     WaitTimeout,
+    WriteOutcome,
     begin_fault,
     end_fault,
     eventually,
@@ -55,7 +55,7 @@ class Bucket:
     def __str__(self) -> str:
         return str(self._minio)
 
-    def write(self, seq: int, payload: bytes) -> Outcome:
+    def write(self, seq: int, payload: bytes) -> WriteOutcome:
         """Uploads one object.
 
         A failed upload may have been stored, so it never counts as refused.
@@ -72,9 +72,9 @@ class Bucket:
             )
         except RequestError:
             self._host = self._hosts[(self._hosts.index(client.pod) + 1) % len(self._hosts)]
-            return Outcome.INFO
+            return WriteOutcome.INFO
 
-        return Outcome.INFO if done.code else Outcome.OK
+        return WriteOutcome.INFO if done.code else WriteOutcome.OK
 
     def read(self) -> list[Record]:
         records, error = self.download(self._attempted.copy())

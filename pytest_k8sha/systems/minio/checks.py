@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from pytest_k8sha.extension import Cause, Object, Problem, resource_check
 from pytest_k8sha.rules.workloads.resource_checks import combine
-from pytest_k8sha.suites.availability.stateful.storage import REDUNDANCY_CONTROLS, Storage
+from pytest_k8sha.suites.availability.stateful.storage import REDUNDANCY_CONTROLS, StorageHealthRule
 from pytest_k8sha.systems.minio.server_loss import check_server_loss
 
 MIN_SERVERS = 4
@@ -37,7 +37,7 @@ def _tenant_problems(tenant: Object) -> Iterator[str]:
         yield Problem(f"{status['drivesOffline']} drives are offline", "drives-offline")
 
 
-_TENANTS = Storage(
+_TENANTS = StorageHealthRule(
     "minio.min.io/v2",
     "Tenant",
     f"{MIN_SERVERS} servers in each pool, every drive online",

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.streaming.execute import Executed, execute
+from pytest_k8sha.clusters.kube.streaming.execute import ExecResult, execute
 from pytest_k8sha.extension import Inconclusive
 
 if TYPE_CHECKING:
@@ -33,7 +33,7 @@ class Client:
     container: str
     url: str
 
-    def run(self, *arguments: str, content: str = "", timeout: float = 20.0) -> Executed:
+    def run(self, *arguments: str, content: str = "", timeout: float = 20.0) -> ExecResult:
         """Runs ``mc`` in a folder whose file ``content`` has that line. Raises `Inconclusive` and `RequestError`."""
         command = [
             "sh",
@@ -58,9 +58,9 @@ class Client:
             problem = f"container {self.container} of pod {self.namespace}/{self.pod} has no `mc`"
             raise Inconclusive(problem, remedy="use a MinIO image that includes the client")
         if done.code == _TIMED_OUT:
-            return Executed(done.code, done.stdout, f"no response within {timeout:g} s")
+            return ExecResult(done.code, done.stdout, f"no response within {timeout:g} s")
 
-        return Executed(
+        return ExecResult(
             done.code, done.stdout, done.stderr.strip().removeprefix("mc: <ERROR> ")[-300:]
         )
 

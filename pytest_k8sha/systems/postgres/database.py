@@ -30,7 +30,15 @@ if TYPE_CHECKING:
         Table,
     )
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
-    from pytest_k8sha.extension import Cluster, Object, Outcome, Record, Replication, Server, Status
+    from pytest_k8sha.extension import (
+        Cluster,
+        Object,
+        Record,
+        Replication,
+        Server,
+        Status,
+        WriteOutcome,
+    )
 
 
 @dataclass(frozen=True)
@@ -67,7 +75,7 @@ class PostgresConnection:
         self._open_reader = open_reader
         self.store = SqlStore(sql, table, returning=TIMELINE)
 
-    def write(self, seq: int, payload: bytes) -> Outcome:
+    def write(self, seq: int, payload: bytes) -> WriteOutcome:
         return self.store.write(seq, payload)
 
     def read(self) -> list[Record]:

@@ -11,7 +11,7 @@ from pytest_k8sha.rules.workloads.model import age
 from pytest_k8sha.suites.availability.stateful.storage import (
     COPIES,
     REDUNDANCY_CONTROLS,
-    Storage,
+    StorageHealthRule,
     judge_all,
     report_problems,
 )
@@ -167,7 +167,7 @@ def _skip_without_pools(store: Object) -> str:
 
 
 CEPH = (
-    Storage(
+    StorageHealthRule(
         "ceph.rook.io/v1",
         "CephCluster",
         f"{COPIES} monitors, 2 managers, HEALTH_OK",
@@ -176,7 +176,7 @@ CEPH = (
         skip_external,
         fix_cluster,
     ),
-    Storage(
+    StorageHealthRule(
         "ceph.rook.io/v1",
         "CephBlockPool",
         f"{COPIES} copies of all data",
@@ -185,7 +185,7 @@ CEPH = (
         fix=fix_pools,
     ),
     *(
-        Storage(
+        StorageHealthRule(
             "ceph.rook.io/v1",
             kind,
             f"{COPIES} copies of all data",

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.suites.availability.stateful.storage import Storage
+from pytest_k8sha.suites.availability.stateful.storage import StorageHealthRule
 
 PLUGIN_CRDS = bundled("fixtures", "crds", "storage-systems.yaml")
 
@@ -15,4 +15,6 @@ def offline(pool: dict[str, Any]) -> Iterator[str]:
         yield f"it is {state or 'of unknown health'}"
 
 
-POOLS = Storage("openebs.io/v1beta3", "DiskPool", "every pool is online", "see its node", offline)
+POOLS = StorageHealthRule(
+    "openebs.io/v1beta3", "DiskPool", "every pool is online", "see its node", offline
+)

@@ -35,7 +35,7 @@ from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.catalogue import SUITES
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.suites.availability.stateful.storage import Storage
+from pytest_k8sha.suites.availability.stateful.storage import StorageHealthRule
 from pytest_k8sha.systems.velero.backup_checks import SCHEDULE
 from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 from tests import detection, example_system
@@ -466,7 +466,7 @@ def test_a_paused_velero_schedule(
 # --- a storage system that a project adds with the hook pytest_k8sha_storage_systems ---------------------------------
 
 
-NOT_SERVED = Storage(
+NOT_SERVED = StorageHealthRule(
     "example.com/v1", "Vault", "never asked", "this cluster does not serve it", offline
 )
 
@@ -480,7 +480,7 @@ def test_the_storage_system_of_a_hook(rig: Rig, request: pytest.FixtureRequest) 
 
     as_admin = Rig(rig.admin, {"availability": rig.admin})
 
-    def run(*storage_systems: Storage) -> tuple[Verdict, str]:
+    def run(*storage_systems: StorageHealthRule) -> tuple[Verdict, str]:
         return as_admin.run(request, "AVL-STO-004", storage_systems=storage_systems)
 
     for storage_systems, text in [

@@ -15,7 +15,7 @@ import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.clusters.kube.streaming.execute import Executed, execute
+from pytest_k8sha.clusters.kube.streaming.execute import ExecResult, execute
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.kubernetes.objects import name_of
@@ -115,7 +115,7 @@ class Shop:
             for statement in statements.strip().splitlines():
                 sql(statement)
 
-    def shell(self, script: str, pod: str = MEMBER) -> Executed:
+    def shell(self, script: str, pod: str = MEMBER) -> ExecResult:
         script = f"export PGUSER=postgres PGPASSWORD=$POSTGRES_PASSWORD; {script}"
         client, container = self.trials.cluster.client, "postgres" if pod == MEMBER else "server"
         return execute(

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.kube.streaming.execute import Executed, execute
+from pytest_k8sha.clusters.kube.streaming.execute import ExecResult, execute
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.engines.partition import api_endpoints
@@ -34,7 +34,7 @@ curl -sN -m 240 --cacert $account/ca.crt -H "Authorization: Bearer $(cat $accoun
 """
 
 
-def run(stage: Stage, pod: Pod, *command: str, container: str = "shell") -> Executed:
+def run(stage: Stage, pod: Pod, *command: str, container: str = "shell") -> ExecResult:
     return execute(
         stage.cluster.client,
         pod["metadata"]["name"],

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.kube.streaming.execute import Executed, execute
+from pytest_k8sha.clusters.kube.streaming.execute import ExecResult, execute
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, TransportError
 from tests.kind import kind_clusters
@@ -18,7 +18,7 @@ class Shell:
     def __init__(self, cluster: Cluster, namespace: str, pod: str) -> None:
         self.cluster, self.namespace, self.pod = cluster, namespace, pod
 
-    def run(self, *words: str, stdin: bytes = b"", timeout: float = 20) -> Executed:
+    def run(self, *words: str, stdin: bytes = b"", timeout: float = 20) -> ExecResult:
         return execute(
             self.cluster.client, self.pod, self.namespace, words, stdin=stdin, timeout=timeout
         )
@@ -39,12 +39,12 @@ def shell(kind_cluster: Cluster, images: Images) -> Shell:
 
 def test_outputs_are_kept_apart(shell: Shell) -> None:
     """Standard output and error arrive each in its own place, and the exit code is 0."""
-    assert shell.run("sh", "-c", "echo out; echo err >&2") == Executed(0, "out\n", "err\n")
+    assert shell.run("sh", "-c", "echo out; echo err >&2") == ExecResult(0, "out\n", "err\n")
 
 
 def test_the_exit_code_is_reported(shell: Shell) -> None:
     """An exit code is an answer and no error; no output is an answer, too."""
-    assert shell.run("sh", "-c", "exit 3") == Executed(3, "", "")
+    assert shell.run("sh", "-c", "exit 3") == ExecResult(3, "", "")
 
 
 def test_input_reaches_the_command(shell: Shell) -> None:
@@ -55,7 +55,7 @@ def test_input_reaches_the_command(shell: Shell) -> None:
 
 def test_the_end_of_the_input_is_reported(shell: Shell) -> None:
     """`cat` ends by itself, since it sees that the input has ended."""
-    assert shell.run("cat", stdin=b"all of it") == Executed(0, "all of it", "")
+    assert shell.run("cat", stdin=b"all of it") == ExecResult(0, "all of it", "")
 
 
 def test_long_output_is_whole(shell: Shell) -> None:

@@ -12,7 +12,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
 from pytest_k8sha.faults.probes.data_loss.stores import FileStore
 from pytest_k8sha.faults.probes.data_loss.writer import LedgerWriter
-from pytest_k8sha.faults.probes.data_loss.writes import Outcome
+from pytest_k8sha.faults.probes.data_loss.writes import WriteOutcome
 from pytest_k8sha.faults.probes.interval import Interval
 from tests.kind.kind_clusters import Images
 
@@ -63,7 +63,7 @@ def test_a_volume_keeps_what_a_container_loses(
             [a for a in list(one.attempts.values()) if a.invoked > since]
             for one in ledgers.values()
         ]
-        return all(sum(a.outcome is Outcome.OK for a in some) >= count for some in taken)
+        return all(sum(a.outcome is WriteOutcome.OK for a in some) >= count for some in taken)
 
     with ExitStack() as stack:
         for name, ledger in ledgers.items():

@@ -14,7 +14,7 @@ from pytest_k8sha.drills import database_ledger
 from pytest_k8sha.drills.database_ledger import DatabaseStore, LeaderStore
 from pytest_k8sha.drills.outage_causes.database_causes import DatabaseSearch, no_primary
 from pytest_k8sha.drills.spec import Ledger
-from pytest_k8sha.faults.probes.data_loss.writes import Outcome
+from pytest_k8sha.faults.probes.data_loss.writes import WriteOutcome
 from tests.unit.disaster_recovery.databases.fakes import World, primary, replica
 
 
@@ -63,7 +63,7 @@ def test_the_shards_of_one_database_are_written_in_turn(world, stack):
             for s in database_ledger.find(world.discover(), Ledger(database=True))
         ]
     )
-    assert [store.write(seq, b"") for seq in range(4)] == [Outcome.OK] * 4
+    assert [store.write(seq, b"") for seq in range(4)] == [WriteOutcome.OK] * 4
     assert [[record.seq for record in shard.read()] for shard in store.shards] == [[0, 2], [1, 3]]
     assert (str(store), len(store.read())) == ("the 2 shards of Toy shop/cart", 4)
 
@@ -77,9 +77,9 @@ def test_a_replica_that_would_accept_a_write_gets_none(world, stack):
     store = LeaderStore(world.discover()[0], stack)
     for member in (writable, old):
         member.accepts_writes, member.replicates = True, False
-    assert store.write(1, b"") is Outcome.OK
+    assert store.write(1, b"") is WriteOutcome.OK
     writable.status, old.status = old.status, writable.status
-    assert store.write(2, b"") is Outcome.OK
+    assert store.write(2, b"") is WriteOutcome.OK
     assert [
         [r.seq for table in member.tables.values() for r in table] for member in (old, writable)
     ] == [[1], [2]]
@@ -91,12 +91,12 @@ def test_the_ledger_knows_when_there_is_no_primary(world, stack):
     store = LeaderStore(world.discover()[0], stack)
     assert no_primary(store.database, store.members()) is None
     world.servers["orders-0"].status = None
-    assert store.write(1, b"") is Outcome.FAIL
+    assert store.write(1, b"") is WriteOutcome.FAIL
     assert no_primary(store.database, store.members()).message == (
         "no member reports that it is the primary; orders-0 could not be asked (wrong password); orders-1 is a replica"
     )
     world.servers["orders-1"].status = primary().status
-    assert store.write(2, b"") is Outcome.OK
+    assert store.write(2, b"") is WriteOutcome.OK
     assert no_primary(store.database, store.members()) is None
 
 

@@ -103,9 +103,9 @@ def test_silent_probe_aborts(monkeypatch: pytest.MonkeyPatch) -> None:
 class Store:
     records: list[writes.Record] = field(default_factory=list)
 
-    def write(self, seq: int, payload: bytes) -> writes.Outcome:
+    def write(self, seq: int, payload: bytes) -> writes.WriteOutcome:
         self.records.append(writes.Record(seq, payload))
-        return writes.Outcome.OK
+        return writes.WriteOutcome.OK
 
     def read(self) -> list[writes.Record]:
         return self.records

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from pytest_k8sha.clusters.fleet import Fleet
-from pytest_k8sha.clusters.kube.streaming.execute import Executed
+from pytest_k8sha.clusters.kube.streaming.execute import ExecResult
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import Verdict
@@ -139,11 +139,11 @@ def test_the_peers_of_the_relay() -> None:
         {"name": "east/a", "state": "NODE_CONNECTED"},
         {"name": "b", "state": "NODE_UNAVAILABLE"},
     ]
-    assert connected_nodes(Executed(0, json.dumps(nodes), "")) == {"a"}
-    assert connected_nodes(Executed(0, "null", "")) == set()
-    assert connected_nodes(Executed(1, "", "dial tcp: connect: connection refused")) == set()
+    assert connected_nodes(ExecResult(0, json.dumps(nodes), "")) == {"a"}
+    assert connected_nodes(ExecResult(0, "null", "")) == set()
+    assert connected_nodes(ExecResult(1, "", "dial tcp: connect: connection refused")) == set()
     with pytest.raises(Inconclusive, match="server preface"):
-        connected_nodes(Executed(1, "", "error reading server preface: EOF"))
+        connected_nodes(ExecResult(1, "", "error reading server preface: EOF"))
 
 
 def service(port: str = "http", **annotations: str) -> Object:

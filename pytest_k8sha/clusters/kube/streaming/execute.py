@@ -21,7 +21,7 @@ ERROR_CHANNEL = 3
 
 
 @dataclass(frozen=True)
-class Executed:
+class ExecResult:
     """The result of a command in a container. It is true if the exit code is 0, even without any output.
 
     For example::
@@ -50,7 +50,7 @@ def execute(
     container: str = "",
     stdin: bytes = b"",
     timeout: float = 30.0,
-) -> Executed:
+) -> ExecResult:
     """Runs ``command`` (no shell) and returns its outputs and exit code. ``timeout`` is for the whole, in seconds.
 
     Raises `ApiError` when the server refuses, `TransportError` (timeout) when the command does not end in time, and
@@ -68,7 +68,7 @@ def execute(
                 socket.close_channel(0)
         out, err, status = _listen(socket, deadline, command[0], path)
 
-    return Executed(
+    return ExecResult(
         exit_code(status, path), out.decode("utf-8", "replace"), err.decode("utf-8", "replace"), out
     )
 
@@ -82,7 +82,7 @@ def upload(
     *,
     container: str = "",
     timeout: float,
-) -> Executed:
+) -> ExecResult:
     """Like `execute`, but streams ``chunks`` to the standard input. The command must print little, and must know how
     many bytes to read: older servers cannot signal the end of the input."""
     from websocket import WebSocketException
@@ -104,7 +104,7 @@ def upload(
                 break  # the command may have exited, and its status says why
         out, err, status = _listen(socket, deadline, command[0], path)
 
-    return Executed(
+    return ExecResult(
         exit_code(status, path), out.decode("utf-8", "replace"), err.decode("utf-8", "replace"), out
     )
 

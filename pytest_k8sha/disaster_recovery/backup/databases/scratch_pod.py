@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters import helper_pods
-from pytest_k8sha.clusters.kube.streaming.execute import Executed, execute, upload
+from pytest_k8sha.clusters.kube.streaming.execute import ExecResult, execute, upload
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
@@ -202,7 +202,7 @@ class ScratchPod:
     def _time_left(self) -> float:
         return max(self.deadline.left, 1.0)
 
-    def _run(self, container: str, step: str, script: str, *arguments: str) -> Executed:
+    def _run(self, container: str, step: str, script: str, *arguments: str) -> ExecResult:
         """Runs the script of one step. Raises `Inconclusive` if it is killed, or if the image lacks a program."""
         server = self.server
         command = ["sh", "-c", _RUN, "sh", script, self.plan.only_database, step, *arguments]
@@ -224,7 +224,7 @@ class ScratchPod:
         return done
 
 
-def raise_for_unpacking(done: Executed) -> None:
+def raise_for_unpacking(done: ExecResult) -> None:
     """Raises `BadDump` or `Inconclusive` unless `UNPACK` succeeded."""
     name = done.stdout.strip().rpartition("\n")[2]
     if done.code == EMPTY:
@@ -243,7 +243,7 @@ def raise_for_unpacking(done: Executed) -> None:
         raise Inconclusive(f"it could not be unpacked: {problem}")
 
 
-def load_errors(done: Executed, scripts: DumpScripts) -> tuple[str, int]:
+def load_errors(done: ExecResult, scripts: DumpScripts) -> tuple[str, int]:
     """Returns the errors of a restore without the data that they quote, and the number of harmless errors.
 
     Raises `Inconclusive` if the scratch server ran out of disk space, or lacks an extension of the source.

@@ -16,7 +16,7 @@ from pytest_k8sha.disaster_recovery.backup.volumes.node_access import node_acces
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.streaming.execute import Executed
+    from pytest_k8sha.clusters.kube.streaming.execute import ExecResult
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.runtime.processes import Completed
 
@@ -92,7 +92,7 @@ class PodDirectory:
         cluster = self._cluster
         arguments = (str(self._path), *arguments)
         nodes = node_access(cluster)
-        done: Completed | Executed
+        done: Completed | ExecResult
         remedy = None
         if nodes is None:
             command = ["sh", "-c", script, "sh", *arguments]

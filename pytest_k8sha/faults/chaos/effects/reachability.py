@@ -6,7 +6,7 @@ import re
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.streaming.execute import Executed, execute
+from pytest_k8sha.clusters.kube.streaming.execute import ExecResult, execute
 from pytest_k8sha.core.errors import Inconclusive, RequestError
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.faults.chaos.effects.meters import name_of
@@ -44,7 +44,7 @@ _TIMED_OUT = 124
 _NO_ANSWER = re.compile(r"timed out|^TIMEOUT$|no route to host|unreachable", re.IGNORECASE)
 
 
-def answered(result: Executed) -> bool | None:
+def answered(result: ExecResult) -> bool | None:
     """Whether the address answered one of the `PROGRAMS`. A refusal is an answer. None if the program failed for
     another reason, which proves nothing about the network."""
     output = (result.stderr + result.stdout).strip()

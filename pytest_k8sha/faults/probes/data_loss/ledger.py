@@ -27,7 +27,7 @@ from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.safety.jsonl import Lines
 from pytest_k8sha.faults.probes import sample
 from pytest_k8sha.faults.probes.data_loss.loss import Loss, Reading, compare
-from pytest_k8sha.faults.probes.data_loss.writes import Attempt, Outcome, Record
+from pytest_k8sha.faults.probes.data_loss.writes import Attempt, Record, WriteOutcome
 
 if TYPE_CHECKING:
     from pytest_k8sha.faults.probes.interval import Interval
@@ -118,7 +118,7 @@ class Ledger:
         try:
             yield attempt
         except BaseException:
-            attempt.outcome = Outcome.INFO
+            attempt.outcome = WriteOutcome.INFO
             raise
         finally:
             attempt.settled = clock.now()
@@ -131,7 +131,9 @@ class Ledger:
     def acknowledged(self) -> list[Attempt]:
         """Returns the attempts that the store has acknowledged so far."""
         return [
-            attempt for attempt in list(self.attempts.values()) if attempt.outcome is Outcome.OK
+            attempt
+            for attempt in list(self.attempts.values())
+            if attempt.outcome is WriteOutcome.OK
         ]
 
     def samples(self) -> list[sample.Sample]:
@@ -140,7 +142,11 @@ class Ledger:
         error = sample.Outcome.ERROR
         return [
             sample.Sample(
-                a.seq, a.invoked, a.invoked, a.settled, ok if a.outcome is Outcome.OK else error
+                a.seq,
+                a.invoked,
+                a.invoked,
+                a.settled,
+                ok if a.outcome is WriteOutcome.OK else error,
             )
             for a in list(self.attempts.values())
             if a.settled is not None
@@ -150,7 +156,7 @@ class Ledger:
         """Returns a read-only copy in which only the attempts with these sequence numbers have a known outcome. Use it
         to compare a ledger that is still being written: a read may miss writes that were acknowledged meanwhile."""
         attempts = [
-            a if a.seq in known else replace(a, outcome=Outcome.INFO)
+            a if a.seq in known else replace(a, outcome=WriteOutcome.INFO)
             for a in list(self.attempts.values())
         ]
         return Ledger(self.path, self.writer, attempts, boot=self.boot)
@@ -233,7 +239,7 @@ def _read(path: Path) -> tuple[dict[str, Any] | None, list[Attempt]]:
                     )
                 case "ok" | "fail" | "info" as word:
                     attempt = attempts[line["seq"]]
-                    attempt.outcome, attempt.settled = Outcome(word), float(line["at"])
+                    attempt.outcome, attempt.settled = WriteOutcome(word), float(line["at"])
                 case _:
                     raise KeyError(line["op"])
         except (KeyError, TypeError, ValueError) as error:

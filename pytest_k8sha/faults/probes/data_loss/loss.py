@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Protocol
 from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.faults.probes.data_loss.writes import Attempt, Outcome, Record
+from pytest_k8sha.faults.probes.data_loss.writes import Attempt, Record, WriteOutcome
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import within
 
@@ -92,7 +92,9 @@ class Loss:
         the fault extend the window. ``hi`` is infinite if no write survived, since nothing then bounds the loss.
         """
         acknowledged = [
-            a for a in self.attempts.values() if a.outcome is Outcome.OK and a.settled is not None
+            a
+            for a in self.attempts.values()
+            if a.outcome is WriteOutcome.OK and a.settled is not None
         ]
         acknowledged.sort(key=lambda a: (a.settled or 0.0, a.seq))
         missing = {*self.lost, *self.corrupt}
@@ -166,10 +168,10 @@ def compare(
     """
     attempts = dict(ledger.attempts)
 
-    def with_outcome(outcome: Outcome) -> set[int]:
+    def with_outcome(outcome: WriteOutcome) -> set[int]:
         return {seq for seq, attempt in attempts.items() if attempt.outcome is outcome}
 
-    acknowledged = with_outcome(Outcome.OK)
+    acknowledged = with_outcome(WriteOutcome.OK)
     if not acknowledged:
         raise Inconclusive(
             f"no write of the ledger {ledger.path} was acknowledged ({len(attempts)} attempted), so none can be lost"
@@ -208,9 +210,9 @@ def compare(
         acknowledged=len(acknowledged),
         ok=sorted(survivors),
         lost=sorted(lost),
-        recovered=sorted((stored & with_outcome(Outcome.INFO)) - corrupt),
+        recovered=sorted((stored & with_outcome(WriteOutcome.INFO)) - corrupt),
         unexpected=sorted(stored - set(attempts)),
-        contradicted=sorted(stored & with_outcome(Outcome.FAIL)),
+        contradicted=sorted(stored & with_outcome(WriteOutcome.FAIL)),
         duplicate=sorted(duplicates),
         corrupt=sorted(corrupt),
         strangers=strangers,

@@ -13,7 +13,7 @@ from enum import StrEnum
 from itertools import accumulate, pairwise
 from operator import or_
 
-from pytest_k8sha.faults.probes.data_loss.writes import Attempt, Outcome
+from pytest_k8sha.faults.probes.data_loss.writes import Attempt, WriteOutcome
 
 
 class Anomaly(StrEnum):
@@ -65,7 +65,7 @@ def find_anomalies(history: History) -> list[tuple[Anomaly, Read]]:
     reads = sorted(history.reads, key=lambda read: read.invoked)
     # Each of these two maps a time to the set of values that had been acknowledged, or read, by then.
     acknowledged = _before(
-        (w.settled or 0.0, 1 << w.seq) for w in history.writes if w.outcome is Outcome.OK
+        (w.settled or 0.0, 1 << w.seq) for w in history.writes if w.outcome is WriteOutcome.OK
     )
     returned = _before((read.settled, read.values) for read in reads)
     anomalies = []
@@ -88,7 +88,9 @@ def find_anomalies(history: History) -> list[tuple[Anomaly, Read]]:
 
     # No read lacks a value. Look for one that has a value which it cannot have.
     sent = {
-        write.seq: write.invoked for write in history.writes if write.outcome is not Outcome.FAIL
+        write.seq: write.invoked
+        for write in history.writes
+        if write.outcome is not WriteOutcome.FAIL
     }
     possible = as_bits(sent)
     for read in reads:

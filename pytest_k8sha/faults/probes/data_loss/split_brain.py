@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
-from pytest_k8sha.faults.probes.data_loss.writes import Attempt, Outcome
+from pytest_k8sha.faults.probes.data_loss.writes import Attempt, WriteOutcome
 
 
 @dataclass(frozen=True)
@@ -36,7 +36,7 @@ def taken(
             member(attempt.seq), attempt.invoked, attempt.settled, attempt.seq, term(attempt.seq)
         )
         for attempt in attempts
-        if attempt.outcome is Outcome.OK and attempt.settled is not None
+        if attempt.outcome is WriteOutcome.OK and attempt.settled is not None
     ]
 
 

@@ -12,11 +12,11 @@ import re
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
-from pytest_k8sha.clusters.kube.streaming.execute import Executed, execute
+from pytest_k8sha.clusters.kube.streaming.execute import ExecResult, execute
 from pytest_k8sha.core.errors import ApiError, Inconclusive, K8shaError, TransportError, UsageError
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.network import http_request
-from pytest_k8sha.faults.probes.data_loss.writes import Outcome, Record
+from pytest_k8sha.faults.probes.data_loss.writes import Record, WriteOutcome
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
@@ -53,7 +53,7 @@ class ConfigMapStore:
         self._namespace = namespace
         self._timeout = timeout
 
-    def write(self, seq: int, payload: bytes) -> Outcome:
+    def write(self, seq: int, payload: bytes) -> WriteOutcome:
         body = {
             "apiVersion": "v1",
             "kind": "ConfigMap",
@@ -68,9 +68,9 @@ class ConfigMapStore:
         except TransportError as error:
             # Without a connection nothing was sent. After any other error the write may have been applied.
             if error.kind == "refused":
-                return Outcome.FAIL
-            return Outcome.INFO
-        return Outcome.OK
+                return WriteOutcome.FAIL
+            return WriteOutcome.INFO
+        return WriteOutcome.OK
 
     def read(self) -> list[Record]:
         records = []
@@ -102,14 +102,14 @@ class FileStore:
         self._container = container
         self._timeout = timeout
 
-    def write(self, seq: int, payload: bytes) -> Outcome:
+    def write(self, seq: int, payload: bytes) -> WriteOutcome:
         script = 'printf "%s\\n" "$2" >> "$1" && sync'
         try:
             done = self._run(self._timeout, script, f"{seq} {_encoded(payload)}")
         except (ApiError, TransportError):
-            return Outcome.INFO
+            return WriteOutcome.INFO
         # A line that was written but not synced may or may not survive.
-        return Outcome.OK if done.code == 0 else Outcome.INFO
+        return WriteOutcome.OK if done.code == 0 else WriteOutcome.INFO
 
     def read(self) -> list[Record]:
         done = self._run(READ_TIMEOUT, f'[ -e "$1" ] || exit {_ABSENT}; cat < "$1"')
@@ -123,7 +123,7 @@ class FileStore:
         lines = [line.partition(" ") for line in done.stdout.splitlines()]
         return [_record(number, text) for number, _, text in lines]
 
-    def _run(self, timeout: float, script: str, *arguments: str) -> Executed:
+    def _run(self, timeout: float, script: str, *arguments: str) -> ExecResult:
         command = ["sh", "-c", script, "ledger", self._path, *arguments]
         return execute(
             self._client,
@@ -146,19 +146,19 @@ class HttpStore:
         self._url = http_request.checked(url).rstrip("/")
         self._timeout = timeout
 
-    def write(self, seq: int, payload: bytes) -> Outcome:
+    def write(self, seq: int, payload: bytes) -> WriteOutcome:
         try:
             reply = http_request.ask(
                 "PUT", f"{self._url}/{seq}", _encoded(payload).encode(), timeout=self._timeout
             )
         except ConnectionRefusedError:
-            return Outcome.FAIL
+            return WriteOutcome.FAIL
         except http_request.FAILURES:
-            return Outcome.INFO
+            return WriteOutcome.INFO
 
         self.answered(seq, reply)
         if 200 <= reply.status < 300:
-            return Outcome.OK
+            return WriteOutcome.OK
 
         return outcome_of_status(reply.status)
 
@@ -231,7 +231,7 @@ class SqlStore:
             f"CREATE TABLE IF NOT EXISTS {self._table} (seq BIGINT NOT NULL, payload TEXT NOT NULL)"
         )
 
-    def write(self, seq: int, payload: bytes) -> Outcome:
+    def write(self, seq: int, payload: bytes) -> WriteOutcome:
         try:
             # A validated name, a number and base64: no SQL injection is possible.
             values = f"({seq:d}, '{_encoded(payload)}')"
@@ -239,13 +239,13 @@ class SqlStore:
                 f"INSERT INTO {self._table} (seq, payload) VALUES {values}{self._returning}"  # noqa: S608
             )
         except SqlRefused:
-            return Outcome.FAIL
+            return WriteOutcome.FAIL
         except K8shaError:
-            return Outcome.INFO
+            return WriteOutcome.INFO
 
         if rows:
             self.returned[seq] = str(rows[0][0])
-        return Outcome.OK
+        return WriteOutcome.OK
 
     def read(self) -> list[Record]:
         rows = self._sql(f"SELECT seq, payload FROM {self._table}")  # noqa: S608 - a checked name
@@ -287,11 +287,11 @@ class DbApi:
         return rows
 
 
-def outcome_of_status(status: int) -> Outcome:
+def outcome_of_status(status: int) -> WriteOutcome:
     """Returns the outcome of a write that got an HTTP status of 300 or more."""
     if status < 500 and status not in _UNDECIDED:
-        return Outcome.FAIL
-    return Outcome.INFO
+        return WriteOutcome.FAIL
+    return WriteOutcome.INFO
 
 
 def _encoded(payload: bytes) -> str:

@@ -16,7 +16,7 @@ from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.faults.probes.cluster_health.transition import lost_node_tolerations
-from pytest_k8sha.faults.probes.data_loss.writes import Outcome, Record
+from pytest_k8sha.faults.probes.data_loss.writes import Record, WriteOutcome
 from pytest_k8sha.rules.tenancy.escape_pods import RESOURCES
 from pytest_k8sha.rules.tenancy.network.probing.probe_pods import (
     SECURITY,
@@ -68,12 +68,12 @@ class VolumeStore:
     def claim(self) -> Object:
         return self._cluster.resource("v1", "PersistentVolumeClaim").get(self.name, self.namespace)
 
-    def write(self, seq: int, payload: bytes) -> Outcome:
+    def write(self, seq: int, payload: bytes) -> WriteOutcome:
         try:
             if self._session is None:
                 pod = next(filter(is_serving, self.pods()), None)
                 if pod is None:
-                    return Outcome.FAIL  # nothing was sent
+                    return WriteOutcome.FAIL  # nothing was sent
 
                 command = ["sh", "-c", _APPEND, "sh", _FILE]
                 self._session = ExecSession(
@@ -89,9 +89,9 @@ class VolumeStore:
             )
         except RequestError:
             self.close()
-            return Outcome.INFO
+            return WriteOutcome.INFO
 
-        return Outcome.OK if code == b"0" else Outcome.INFO
+        return WriteOutcome.OK if code == b"0" else WriteOutcome.INFO
 
     def read(self) -> list[Record]:
         """Returns the records on the volume.

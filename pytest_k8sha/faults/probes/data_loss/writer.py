@@ -14,13 +14,13 @@ from pytest_k8sha.faults.probes.outage import Fault, Outage
 
 if TYPE_CHECKING:
     from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
-    from pytest_k8sha.faults.probes.data_loss.writes import Outcome, Record
+    from pytest_k8sha.faults.probes.data_loss.writes import Record, WriteOutcome
 
 
 class Writer(Protocol):
     """A store that payloads are written to, each under a number of its own, and read back from."""
 
-    def write(self, seq: int, payload: bytes) -> Outcome:
+    def write(self, seq: int, payload: bytes) -> WriteOutcome:
         """Returns *ok* only if the store acknowledged the write, *fail* only if it refused it, and otherwise *info*.
 
         An exception counts as *info*.

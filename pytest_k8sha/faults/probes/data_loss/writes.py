@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 
-class Outcome(StrEnum):
+class WriteOutcome(StrEnum):
     """The outcome of an attempt to write. Only an explicit response of the store counts; everything else is *info*.
 
     The ``write`` method of a store returns it::
@@ -15,10 +15,10 @@ class Outcome(StrEnum):
             try:
                 self.session.write("ledger", seq, payload)
             except SqlRefused:
-                return Outcome.FAIL
+                return WriteOutcome.FAIL
             except K8shaError:
-                return Outcome.INFO  # the write may have been stored
-            return Outcome.OK
+                return WriteOutcome.INFO  # the write may have been stored
+            return WriteOutcome.OK
     """
 
     OK = "ok"
@@ -34,7 +34,7 @@ class Attempt:
     payload_hash: str
     previous: str
     invoked: float
-    outcome: Outcome = Outcome.INFO
+    outcome: WriteOutcome = WriteOutcome.INFO
     settled: float | None = None
     payload: bytes = b""
     """The data to write; empty in a ledger that was read from disk."""

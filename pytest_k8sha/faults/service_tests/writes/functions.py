@@ -8,11 +8,11 @@ from contextlib import contextmanager
 from hashlib import sha256
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.streaming.execute import Executed
+from pytest_k8sha.clusters.kube.streaming.execute import ExecResult
 from pytest_k8sha.core.errors import ImpactRefused, NodesSimulated, UsageError
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.faults.probes.data_loss.writes import Outcome, Record
+from pytest_k8sha.faults.probes.data_loss.writes import Record, WriteOutcome
 from pytest_k8sha.faults.service_tests.writes.store import ClusterStore, StoreUnavailable
 
 if TYPE_CHECKING:
@@ -149,11 +149,11 @@ def require_function(function: object, name: str, *parameters: str) -> None:
 
 def _failure_in(result: object) -> str:
     """Returns the failure that a write function has returned instead of raising it; empty if there is none."""
-    if result is False or (isinstance(result, Outcome) and result is not Outcome.OK):
+    if result is False or (isinstance(result, WriteOutcome) and result is not WriteOutcome.OK):
         return f"the write function returned {result}"
     if isinstance(result, Exception):
         return f"the write function returned {type(result).__name__}"
-    if isinstance(result, Executed) and result.code:
+    if isinstance(result, ExecResult) and result.code:
         return f"exit code {result.code} {redact_text(result.stderr)}"[:_LONGEST_REASON].strip()
 
     code = getattr(result, "returncode", 0)

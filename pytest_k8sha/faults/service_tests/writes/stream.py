@@ -10,7 +10,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.faults.probes.data_loss.writer import LedgerWriter
-from pytest_k8sha.faults.probes.data_loss.writes import Outcome, Record
+from pytest_k8sha.faults.probes.data_loss.writes import Record, WriteOutcome
 from pytest_k8sha.faults.service_tests.writes.calls import WRITE_TIMEOUT, StoreCalls
 from pytest_k8sha.faults.service_tests.writes.store import ClusterStore, StoreUnavailable
 
@@ -48,18 +48,18 @@ class WriteStream:
             ledger, self, rate=rate, threads=store.threads, overlap_after=overlap_after
         )
 
-    def write(self, seq: int, payload: bytes) -> Outcome:
+    def write(self, seq: int, payload: bytes) -> WriteOutcome:
         timeout = min(WRITE_TIMEOUT, self._timeout)
         try:
             self._calls.call(partial(self._store.write, seq, payload), timeout)
         except StoreUnavailable as error:
             self.last_failure = f"last error: {error}"
-            return Outcome.INFO
+            return WriteOutcome.INFO
         except BaseException as error:  # noqa: BLE001 - `raise_mistake` raises it in the test's thread
             self._mistake = self._mistake or error
             self.writer.halt()
-            return Outcome.INFO
-        return Outcome.OK
+            return WriteOutcome.INFO
+        return WriteOutcome.OK
 
     def read(self) -> list[Record]:
         return self._store.read()

@@ -21,7 +21,7 @@ from pytest_k8sha.faults.chaos.engines.control_plane import DONE, MembersEngine
 from pytest_k8sha.faults.probes.cluster_health import control_plane
 from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
 from pytest_k8sha.faults.probes.data_loss.stores import ConfigMapStore
-from pytest_k8sha.faults.probes.data_loss.writes import Outcome
+from pytest_k8sha.faults.probes.data_loss.writes import WriteOutcome
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
 from pytest_k8sha.faults.probes.measurement import Measurement
@@ -327,7 +327,7 @@ def _judge_no_acknowledgement(
         return
 
     count = sum(
-        a.outcome is Outcome.OK and a.settled is not None and a.settled < restarted_at
+        a.outcome is WriteOutcome.OK and a.settled is not None and a.settled < restarted_at
         for a in attempted
     )
     observation = f"{count} were acknowledged" if count else "none was acknowledged"

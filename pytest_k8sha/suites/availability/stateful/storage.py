@@ -1,6 +1,6 @@
 """Checks storage systems that report their state in custom resources: enough members and copies, and all healthy.
 
-A `Storage` is a resource kind with a rule for its objects. A project adds its own with the hook
+A `StorageHealthRule` is a resource kind with a rule for its objects. A project adds its own with the hook
 ``pytest_k8sha_storage_systems``. Read-only.
 """
 
@@ -38,7 +38,7 @@ BACKUP_CONTROLS = ("SOC2:A1.2", "ISO-27001:A.8.13", "NIST-800-53r5:CP-9", "DORA:
 
 
 @dataclass(frozen=True)
-class Storage:
+class StorageHealthRule:
     """A rule for the custom resources in which a storage system reports its health.
 
     Return it from the hook ``pytest_k8sha_storage_systems``. AVL-STO-004 then fails each object of
@@ -53,7 +53,7 @@ class Storage:
         def pytest_k8sha_storage_systems(config):
             rule = "every pool is online"
             remedy = "check the pool's node"
-            return [Storage("openebs.io/v1beta3", "DiskPool", rule, remedy, offline)]
+            return [StorageHealthRule("openebs.io/v1beta3", "DiskPool", rule, remedy, offline)]
 
     ``applies`` returns the reason to skip an object, or an empty string. ``fix`` is as for
     `resource_check`.
@@ -68,7 +68,7 @@ class Storage:
     fix: FixBuilder | None = None
 
 
-def judge_all(judge: Judge, cluster: Cluster, systems: Sequence[Storage]) -> None:
+def judge_all(judge: Judge, cluster: Cluster, systems: Sequence[StorageHealthRule]) -> None:
     """Checks every object of the kinds that the cluster serves. Raises `NotEvaluated` when there is none."""
     served = {(kind.api_version, kind.kind) for kind in cluster.client.discovery.kinds}
     installed = [system for system in systems if (system.api_version, system.kind) in served]
@@ -88,7 +88,7 @@ def judge_all(judge: Judge, cluster: Cluster, systems: Sequence[Storage]) -> Non
     judge.add(findings)
 
 
-def _finding_for(cluster: Cluster, system: Storage, resource: Object) -> Finding:
+def _finding_for(cluster: Cluster, system: StorageHealthRule, resource: Object) -> Finding:
     """Applies the rule of a storage system to one object. All its problems share one finding."""
     skip_reason = system.applies(resource)
     if skip_reason:
@@ -145,11 +145,13 @@ def report_problems(
         )
     ],
 )
-def check_plugin_storage(cluster: Cluster, storage_systems: list[Storage], judge: Judge) -> None:
+def check_plugin_storage(
+    cluster: Cluster, storage_systems: list[StorageHealthRule], judge: Judge
+) -> None:
     judge_plugged(judge, cluster, storage_systems)
 
 
-def judge_plugged(judge: Judge, cluster: Cluster, systems: Sequence[Storage]) -> None:
+def judge_plugged(judge: Judge, cluster: Cluster, systems: Sequence[StorageHealthRule]) -> None:
     """Runs `judge_all` for the systems that plugins add. Raises `NotEvaluated` if no plugin adds one."""
     if not systems:
         raise NotEvaluated(

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.kube.streaming.execute import Executed
+from pytest_k8sha.clusters.kube.streaming.execute import ExecResult
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.runtime import processes
@@ -202,7 +202,7 @@ def unpacked(folder: Path, content: bytes) -> dict[str, bytes]:
     done = processes.run(
         ["sh", "-c", scratch_pod.UNPACK], cwd=folder, timeout=60, check=False, env=dict(os.environ)
     )
-    scratch_pod.raise_for_unpacking(Executed(done.code, done.stdout, done.stderr))
+    scratch_pod.raise_for_unpacking(ExecResult(done.code, done.stdout, done.stderr))
     files = [path for path in folder.rglob("*") if path.is_file() and path.name != "unpack.log"]
     return {path.relative_to(folder).as_posix(): path.read_bytes() for path in files}
 
@@ -253,14 +253,14 @@ def test_an_empty_or_truncated_layer_fails(content: bytes, code: str, tmp_path: 
 def test_restore_errors_are_reported_without_their_data() -> None:
     scripts = DumpScripts("", "", "", error=r"^(ERROR \d+)", harmless="owner")
     output = "ERROR 1 no owner\nnotice\n" + "ERROR 2 bad value 'secret'\n" * 5
-    assert scratch_pod.load_errors(Executed(0, output, ""), scripts) == (
+    assert scratch_pod.load_errors(ExecResult(0, output, ""), scripts) == (
         "ERROR 2; ERROR 2; ERROR 2; 2 more",
         1,
     )
-    assert scratch_pod.load_errors(Executed(3, "secret", ""), scripts) == ("exit code 3", 0)
+    assert scratch_pod.load_errors(ExecResult(3, "secret", ""), scripts) == ("exit code 3", 0)
     for unknown in ("ERROR 2 No space left on device", "x" * scratch_pod.MAX_OUTPUT):
         with pytest.raises(Inconclusive):
-            scratch_pod.load_errors(Executed(0, unknown, ""), scripts)
+            scratch_pod.load_errors(ExecResult(0, unknown, ""), scripts)
 
 
 def test_an_evicted_pod_is_not_a_bad_dump() -> None:

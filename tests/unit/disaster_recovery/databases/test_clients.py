@@ -24,12 +24,12 @@ from pytest_k8sha.disaster_recovery.databases.failover_trial import Case
 from pytest_k8sha.disaster_recovery.databases.named import NamedDatabase
 from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
 from pytest_k8sha.faults.probes.data_loss.read_anomalies import Read, as_bits
-from pytest_k8sha.faults.probes.data_loss.writes import Attempt, Outcome
+from pytest_k8sha.faults.probes.data_loss.writes import Attempt, WriteOutcome
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.rules.judge import Judge
 from tests.unit.disaster_recovery.databases.fakes import World, primary, replica
 
-OK, FAIL = Outcome.OK, Outcome.FAIL
+OK, FAIL = WriteOutcome.OK, WriteOutcome.FAIL
 SERVICE = Endpoint.of_service("orders-rw", "shop", 7000, is_proxy=False)
 
 

@@ -19,15 +19,15 @@ from pytest_k8sha.disaster_recovery.databases.concurrent_writes import (
     MemberWrites,
 )
 from pytest_k8sha.faults.probes.data_loss.stores import SqlRefused
-from pytest_k8sha.faults.probes.data_loss.writes import Attempt, Outcome
+from pytest_k8sha.faults.probes.data_loss.writes import Attempt, WriteOutcome
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.systems.postgres import psql
 from pytest_k8sha.systems.postgres.database import Postgres, PostgresPlug
 
-OK, FAIL, INFO = Outcome.OK, Outcome.FAIL, Outcome.INFO
+OK, FAIL, INFO = WriteOutcome.OK, WriteOutcome.FAIL, WriteOutcome.INFO
 
 
-def member(name: str, *attempts: tuple[Outcome, float, float]) -> MemberWrites:
+def member(name: str, *attempts: tuple[WriteOutcome, float, float]) -> MemberWrites:
     """A member with its attempts: outcome, begun, ended."""
     made = {
         n: Attempt(n, "", "", start, how, end) for n, (how, start, end) in enumerate(attempts, 1)

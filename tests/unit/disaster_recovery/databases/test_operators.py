@@ -18,7 +18,7 @@ from pytest_k8sha.disaster_recovery.databases import operators
 from pytest_k8sha.disaster_recovery.databases.base import SplitBrain
 from pytest_k8sha.disaster_recovery.databases.concurrent_writes import ConcurrentWrites
 from pytest_k8sha.drills.clients import LeaderStore
-from pytest_k8sha.faults.probes.data_loss.writes import Outcome, Record
+from pytest_k8sha.faults.probes.data_loss.writes import Record, WriteOutcome
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability.stateful import database_replication
@@ -72,11 +72,11 @@ class Cart:
         self.tables = {}
 
     def connect(self, member: str, table: str) -> Any:
-        def write(seq: int, payload: bytes) -> Outcome:
+        def write(seq: int, payload: bytes) -> WriteOutcome:
             if member not in self.writable:
-                return Outcome.FAIL
+                return WriteOutcome.FAIL
             self.tables[table].append(Record(seq, payload))
-            return Outcome.OK
+            return WriteOutcome.OK
 
         self.connections.append(member)
         return SimpleNamespace(
@@ -189,7 +189,7 @@ def test_a_drill_writes_to_the_primary_and_cleans_up(discovered: Discover) -> No
     cart = Cart()
     with ExitStack() as stack:
         store = LeaderStore(discovered(cart), stack)
-        assert store.write(1, b"") is Outcome.OK
+        assert store.write(1, b"") is WriteOutcome.OK
         assert store.read() == [Record(1, b"")]
     assert (cart.tables, cart.connections) == ({}, [])
 

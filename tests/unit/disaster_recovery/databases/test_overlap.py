@@ -15,10 +15,10 @@ from pytest_k8sha.disaster_recovery.databases.concurrent_writes import (
 )
 from pytest_k8sha.disaster_recovery.databases.database import SplitBrain
 from pytest_k8sha.disaster_recovery.databases.failover_trial import Case, partition_is_over
-from pytest_k8sha.faults.probes.data_loss.writes import Attempt, Outcome
+from pytest_k8sha.faults.probes.data_loss.writes import Attempt, WriteOutcome
 from pytest_k8sha.faults.probes.interval import Interval
 
-OUTCOMES = {"+": Outcome.OK, "-": Outcome.FAIL, "?": Outcome.INFO}
+OUTCOMES = {"+": WriteOutcome.OK, "-": WriteOutcome.FAIL, "?": WriteOutcome.INFO}
 
 
 def writes(a, b, terms=("", "")):

@@ -10,7 +10,7 @@ import pytest
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.disaster_recovery.databases.selection import database_of
 from pytest_k8sha.disaster_recovery.databases.write_store import DatabaseStore
-from pytest_k8sha.faults.probes.data_loss.writes import Outcome
+from pytest_k8sha.faults.probes.data_loss.writes import WriteOutcome
 from pytest_k8sha.faults.service_tests.writes.store import StoreUnavailable
 
 
@@ -23,11 +23,11 @@ class FakeDatabase:
         return list(self.rows)
 
     def connect(self, member: str, _table: str) -> SimpleNamespace:
-        def write(seq: int, _payload: bytes) -> Outcome:
+        def write(seq: int, _payload: bytes) -> WriteOutcome:
             if member != self.primary:
-                return Outcome.FAIL
+                return WriteOutcome.FAIL
             self.rows[member].append(seq)
-            return Outcome.OK
+            return WriteOutcome.OK
 
         return SimpleNamespace(write=write, close=lambda: None)
 

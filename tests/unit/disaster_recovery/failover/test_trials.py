@@ -23,7 +23,7 @@ from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
 from pytest_k8sha.faults.probes.data_loss.loss import Loss
 from pytest_k8sha.faults.probes.data_loss.split_brain import AcknowledgedWrite
 from pytest_k8sha.faults.probes.data_loss.writer import LedgerWriter
-from pytest_k8sha.faults.probes.data_loss.writes import Attempt, Outcome
+from pytest_k8sha.faults.probes.data_loss.writes import Attempt, WriteOutcome
 from pytest_k8sha.faults.probes.outage import Fault, Outage
 from pytest_k8sha.faults.probes.sample import Outcome as Sent
 from pytest_k8sha.faults.probes.sample import Sample
@@ -58,7 +58,7 @@ def trial(*turns: tuple[str, float, float], until: float = 120.0, **more: Any) -
 
 def loss(*lost: int) -> Loss:
     """What became of two hundred writes: a hundred were acknowledged in the ten seconds before the loss."""
-    attempts = {k: Attempt(k, "", "", k / 10, Outcome.OK, k / 10 + 0.01) for k in range(200)}
+    attempts = {k: Attempt(k, "", "", k / 10, WriteOutcome.OK, k / 10 + 0.01) for k in range(200)}
     return Loss(200, ok=[k for k in attempts if k not in lost], lost=list(lost), attempts=attempts)
 
 

@@ -24,7 +24,7 @@ from pytest_k8sha.faults.probes.data_loss import loss
 from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
 from pytest_k8sha.faults.probes.data_loss.stores import HttpStore
 from pytest_k8sha.faults.probes.data_loss.writer import LedgerWriter
-from pytest_k8sha.faults.probes.data_loss.writes import Outcome, Record
+from pytest_k8sha.faults.probes.data_loss.writes import Record, WriteOutcome
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.rules.judge import Judge
 from tests.beside import meanwhile, served, soon
@@ -75,22 +75,22 @@ def test_a_service_is_killed_and_restored_from_a_copy(tmp_path: Path) -> None:
     store = HttpStore(f"http://127.0.0.1:{port}")
     ledger = Ledger.open(tmp_path / "ledger.jsonl")
 
-    def count(word: Outcome) -> int:
+    def count(word: WriteOutcome) -> int:
         return sum(attempt.outcome is word for attempt in list(ledger.attempts.values()))
 
     try:
         with LedgerWriter(ledger, store, rate=100):
-            soon(lambda: count(Outcome.OK) >= 20, "writes before the copy")
+            soon(lambda: count(WriteOutcome.OK) >= 20, "writes before the copy")
             copied = [clock.now()]
             shutil.copytree(data, tmp_path / "copy", ignore=shutil.ignore_patterns(".*"))
             copied.append(clock.now())
             wanted = len(ledger.attempts) + 20  # one that was on its way may be in the copy
-            soon(lambda: count(Outcome.OK) >= wanted, "writes after the copy")
+            soon(lambda: count(WriteOutcome.OK) >= wanted, "writes after the copy")
             killed = [clock.now()]
             program.signal(signal.SIGKILL)
             program.wait(10)
             killed.append(clock.now())
-            soon(lambda: count(Outcome.FAIL) >= 5, "writes that are refused")
+            soon(lambda: count(WriteOutcome.FAIL) >= 5, "writes that are refused")
         shutil.rmtree(data)
         (tmp_path / "copy").rename(data)
         program, _ = started(tmp_path, port)

@@ -25,7 +25,7 @@ from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
 from pytest_k8sha.faults.probes.data_loss.loss import Reading
 from pytest_k8sha.faults.probes.data_loss.stores import DbApi, HttpStore, SqlRefused, SqlStore
 from pytest_k8sha.faults.probes.data_loss.writer import LedgerWriter
-from pytest_k8sha.faults.probes.data_loss.writes import Attempt, Outcome, Record
+from pytest_k8sha.faults.probes.data_loss.writes import Attempt, Record, WriteOutcome
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import verdict
 from tests.beside import served, soon
@@ -36,7 +36,7 @@ class Fate:
     """One write of a generated history. ``taken``: whether the store has it at all; ``done`` is when, between sending
     and answer, as a share; the rest is what happens to it later."""
 
-    outcome: Outcome
+    outcome: WriteOutcome
     taken: bool
     done: float
     twice: bool
@@ -46,7 +46,7 @@ class Fate:
 
 fates = st.builds(
     Fate,
-    st.sampled_from(list(Outcome)),
+    st.sampled_from(list(WriteOutcome)),
     st.booleans(),
     st.floats(0, 1),
     st.booleans(),
@@ -89,12 +89,12 @@ def test_every_write_is_sorted_rightly(plan: list[Fate], odd: list[int], strange
     ] * strangers
     kept: dict[int, Fate] = {}
     for number, fate in enumerate(plan, 1):
-        has = (fate.outcome is Outcome.OK or fate.taken) and not fate.dropped
+        has = (fate.outcome is WriteOutcome.OK or fate.taken) and not fate.dropped
         if has:
             payload = b"changed" if fate.changed else str(number).encode()
             there += [Record(number, payload)] * (2 if fate.twice else 1)
             kept[number] = fate
-    acknowledged = {n for n, f in enumerate(plan, 1) if f.outcome is Outcome.OK}
+    acknowledged = {n for n, f in enumerate(plan, 1) if f.outcome is WriteOutcome.OK}
     if not acknowledged:
         with pytest.raises(Inconclusive):
             ledger.compare(there)
@@ -104,9 +104,9 @@ def test_every_write_is_sorted_rightly(plan: list[Fate], odd: list[int], strange
     assert set(loss.lost) == acknowledged - set(kept)
     assert set(loss.corrupt) == {n for n, f in kept.items() if f.changed}
     assert set(loss.recovered) == {
-        n for n, f in kept.items() if f.outcome is Outcome.INFO and not f.changed
+        n for n, f in kept.items() if f.outcome is WriteOutcome.INFO and not f.changed
     }
-    assert set(loss.contradicted) == {n for n, f in kept.items() if f.outcome is Outcome.FAIL}
+    assert set(loss.contradicted) == {n for n, f in kept.items() if f.outcome is WriteOutcome.FAIL}
     assert set(loss.duplicate) == {n for n, f in kept.items() if f.twice} | {
         n for n, t in Counter(odd).items() if t > 1
     }
@@ -114,8 +114,8 @@ def test_every_write_is_sorted_rightly(plan: list[Fate], odd: list[int], strange
     assert loss.strangers == strangers
     assert set(loss.ok) == acknowledged - set(loss.lost) - set(loss.corrupt)
     harmless = all(
-        not (f.dropped and f.outcome is Outcome.OK)
-        and not (n in kept and (f.changed or f.twice or f.outcome is Outcome.FAIL))
+        not (f.dropped and f.outcome is WriteOutcome.OK)
+        and not (n in kept and (f.changed or f.twice or f.outcome is WriteOutcome.FAIL))
         for n, f in enumerate(plan, 1)
     )
     assert loss.clean == (harmless and not odd and not strangers)
@@ -132,7 +132,7 @@ def test_the_interval_holds_the_point_that_the_store_went_back_to(
 ) -> None:
     """A store that goes back to a moment loses what it took later. The measured RPO holds the true one, also with
     several writes on their way at once; it is a rollback, so there is no hole."""
-    plan = [Fate(Outcome.OK, True, share, False, False, False) for share, _ in writes]
+    plan = [Fate(WriteOutcome.OK, True, share, False, False, False) for share, _ in writes]
     ledger, moments = history(plan, [seconds for _, seconds in writes])
     inject = Interval(20.0, 20.0 + width)
     there = [Record(n, str(n).encode()) for n, moment in enumerate(moments, 1) if moment <= point]
@@ -151,7 +151,7 @@ def test_the_interval_holds_the_point_that_the_store_went_back_to(
 
 def test_a_hole_is_distinguished_from_a_rollback() -> None:
     """A lost write with a survivor that was begun after its acknowledgement is a hole, and the prefix ends there."""
-    plan = [Fate(Outcome.OK, True, 1.0, False, False, False)] * 5
+    plan = [Fate(WriteOutcome.OK, True, 1.0, False, False, False)] * 5
     ledger, _ = history(plan, [0.5] * 5)
     loss = ledger.compare([Record(n, str(n).encode()) for n in (1, 3, 4, 5)])
     assert (loss.lost, loss.holes, loss.altered) == ([2], [2], True)
@@ -160,7 +160,7 @@ def test_a_hole_is_distinguished_from_a_rollback() -> None:
 
 def test_what_was_written_after_the_fault_makes_no_hole() -> None:
     """A rollback, and a writer that goes on afterwards: the lost writes are no holes; with no fault named they are."""
-    plan = [Fate(Outcome.OK, True, 1.0, False, False, False)] * 6
+    plan = [Fate(WriteOutcome.OK, True, 1.0, False, False, False)] * 6
     ledger, _ = history(plan, [0.5] * 6)
     there = [Record(n, str(n).encode()) for n in (1, 2, 5, 6)]
     assert ledger.compare(there, inject=Interval(4.8, 4.9)).holes == []
@@ -172,7 +172,7 @@ def test_what_was_written_after_the_fault_makes_no_hole() -> None:
 
 def test_a_loss_after_the_fault_moves_the_end_of_the_window() -> None:
     """A store that acknowledges while it is already lost does not get away with an RPO of nought."""
-    plan = [Fate(Outcome.OK, True, 1.0, False, False, False)] * 5
+    plan = [Fate(WriteOutcome.OK, True, 1.0, False, False, False)] * 5
     ledger, _ = history(plan, [0.5] * 5)
     loss = ledger.compare([Record(n, str(n).encode()) for n in (1, 2, 3)])
     assert loss.rpo(Interval(3.6, 3.7)) == Interval(5.5 - 4.5, 5.5 - 3)
@@ -181,7 +181,7 @@ def test_a_loss_after_the_fault_moves_the_end_of_the_window() -> None:
 
 def test_a_write_that_shows_late_is_stale() -> None:
     """Acknowledged before a look began, missing in it, there at the end."""
-    plan = [Fate(Outcome.OK, True, 1.0, False, False, False)] * 3
+    plan = [Fate(WriteOutcome.OK, True, 1.0, False, False, False)] * 3
     ledger, _ = history(plan, [0.5] * 3)
     everything = [Record(n, str(n).encode()) for n in (1, 2, 3)]
     loss = ledger.compare(
@@ -192,7 +192,7 @@ def test_a_write_that_shows_late_is_stale() -> None:
 
 def test_nothing_lost_of_few_proves_little() -> None:
     """The bound is the rule of three: 0 of 30 leaves up to a tenth."""
-    plan = [Fate(Outcome.OK, True, 1.0, False, False, False)] * 30
+    plan = [Fate(WriteOutcome.OK, True, 1.0, False, False, False)] * 30
     ledger, _ = history(plan, [0.5] * 30)
     loss = ledger.compare([Record(n, str(n).encode()) for n in range(1, 31)])
     assert loss.bound == pytest.approx(0.1)
@@ -215,10 +215,10 @@ class Memory:
         self.there: dict[int, bytes] = {}
         self.lines: list[list[dict[str, Any]]] = []
 
-    def write(self, seq: int, payload: bytes) -> Outcome:
+    def write(self, seq: int, payload: bytes) -> WriteOutcome:
         self.lines.append([json.loads(line) for line in self.path.read_text().splitlines()])
         self.there[seq] = payload
-        return Outcome.OK
+        return WriteOutcome.OK
 
     def read(self) -> list[Record]:
         return [Record(seq, payload) for seq, payload in self.there.items()]
@@ -268,14 +268,14 @@ def test_a_killed_writer_leaves_info_and_the_ledger_goes_on(tmp_path: Path) -> N
     path = tmp_path / "ledger.jsonl"
     ledger = Ledger.open(path, "east")
     with ledger.write() as attempt:
-        attempt.outcome = Outcome.OK
+        attempt.outcome = WriteOutcome.OK
     with ledger.write() as attempt:
-        attempt.outcome = Outcome.OK
+        attempt.outcome = WriteOutcome.OK
     ledger.close()
     whole = path.read_text().splitlines()
     path.write_text("\n".join(whole[:-1]) + "\n" + whole[-1][:9])
     again = Ledger.open(path, "east")
-    assert [a.outcome for a in again.attempts.values()] == [Outcome.OK, Outcome.INFO]
+    assert [a.outcome for a in again.attempts.values()] == [WriteOutcome.OK, WriteOutcome.INFO]
     with again.write() as attempt:
         assert attempt.seq == 3
         assert attempt.previous == again.attempts[2].payload_hash
@@ -289,12 +289,12 @@ def test_an_error_in_the_block_is_info_and_goes_on(tmp_path: Path) -> None:
 
     def broken_off() -> None:
         with ledger.write() as attempt:
-            attempt.outcome = Outcome.OK
+            attempt.outcome = WriteOutcome.OK
             raise KeyboardInterrupt
 
     with pytest.raises(KeyboardInterrupt):
         broken_off()
-    assert ledger.attempts[1].outcome is Outcome.INFO
+    assert ledger.attempts[1].outcome is WriteOutcome.INFO
     ledger.close()
 
 
@@ -335,7 +335,7 @@ def test_the_background_writer_goes_on_while_a_write_hangs(tmp_path: Path) -> No
     gate = threading.Event()
 
     class Hanging(Memory):
-        def write(self, seq: int, payload: bytes) -> Outcome:
+        def write(self, seq: int, payload: bytes) -> WriteOutcome:
             if seq == 2:
                 gate.wait(60)
             if seq == 3:
@@ -351,7 +351,7 @@ def test_the_background_writer_goes_on_while_a_write_hangs(tmp_path: Path) -> No
     writer.stop()
     loss = ledger.compare(store.read())
     assert 3 not in store.there
-    assert ledger.attempts[3].outcome is Outcome.INFO
+    assert ledger.attempts[3].outcome is WriteOutcome.INFO
     assert loss.clean
     assert loss.acknowledged == len(ledger.attempts) - 1
 
@@ -385,16 +385,16 @@ def test_a_table_of_a_real_database(tmp_path: Path) -> None:
             attempt.outcome = store.write(attempt.seq, attempt.payload)
     assert ledger.compare(store.read()).clean
     telling = SqlStore(sql, "ledger", returning="seq * 2")
-    assert (telling.write(6, b""), telling.returned) == (Outcome.OK, {6: "12"})
+    assert (telling.write(6, b""), telling.returned) == (WriteOutcome.OK, {6: "12"})
     sql("DELETE FROM ledger WHERE seq IN (4, 6)")
     sql("UPDATE ledger SET payload = 'x' WHERE seq = 2")
     sql("INSERT INTO ledger SELECT seq, payload FROM ledger WHERE seq = 1")
     loss = ledger.compare(store.read())
     assert (loss.lost, loss.corrupt, loss.duplicate, loss.holes) == ([4], [2], [1], [4])
     sql("CREATE UNIQUE INDEX one ON ledger (seq, payload) WHERE seq > 2")
-    assert store.write(3, ledger.attempts[3].payload) is Outcome.FAIL
+    assert store.write(3, ledger.attempts[3].payload) is WriteOutcome.FAIL
     sql("DROP TABLE ledger")
-    assert store.write(9, b"") is Outcome.INFO
+    assert store.write(9, b"") is WriteOutcome.INFO
     with pytest.raises(Inconclusive):
         store.read()
     with pytest.raises(SqlRefused):
@@ -445,7 +445,7 @@ def test_an_http_service(tmp_path: Path) -> None:
         assert ledger.compare(store.read()).clean
         with pytest.raises(Inconclusive, match="404"):
             HttpStore(url + "/elsewhere").read()
-    assert store.write(7, b"") is Outcome.FAIL
+    assert store.write(7, b"") is WriteOutcome.FAIL
     with pytest.raises(Inconclusive):
         store.read()
     with pytest.raises(UsageError):
@@ -464,6 +464,6 @@ def test_a_line_that_a_full_disk_cut_short_swallows_none(tmp_path: Path) -> None
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, before)
     with ledger.write() as attempt:
-        attempt.outcome = Outcome.OK
+        attempt.outcome = WriteOutcome.OK
     ledger.close()
-    assert [one.outcome for one in Ledger.open(path).attempts.values()] == [Outcome.OK]
+    assert [one.outcome for one in Ledger.open(path).attempts.values()] == [WriteOutcome.OK]

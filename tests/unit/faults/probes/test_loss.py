@@ -14,7 +14,7 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.probes.data_loss import loss
 from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
-from pytest_k8sha.faults.probes.data_loss.writes import Attempt, Outcome, Record
+from pytest_k8sha.faults.probes.data_loss.writes import Attempt, Record, WriteOutcome
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.rules.judge import Judge
 from tests.thorough import examples
@@ -32,7 +32,7 @@ class Write:
     pause: float
     took: float
     done: float
-    outcome: Outcome
+    outcome: WriteOutcome
 
 
 writes = st.builds(
@@ -40,7 +40,7 @@ writes = st.builds(
     st.floats(0.01, 1.5),
     st.floats(0.001, 4.0),
     st.floats(0, 1),
-    st.sampled_from([Outcome.OK] * 8 + [Outcome.INFO, Outcome.FAIL]),
+    st.sampled_from([WriteOutcome.OK] * 8 + [WriteOutcome.INFO, WriteOutcome.FAIL]),
 )
 
 
@@ -51,7 +51,7 @@ def ledger_of(history: list[Write]) -> tuple[Ledger, dict[int, float]]:
         now += write.pause
         digest = sha256(str(number).encode()).hexdigest()
         attempts.append(Attempt(number, digest, "", now, write.outcome, now + write.took))
-        if write.outcome is not Outcome.FAIL:
+        if write.outcome is not WriteOutcome.FAIL:
             taken[number] = now + write.took * write.done
     return Ledger(Path("generated"), "w", attempts, boot=""), taken
 
@@ -71,7 +71,7 @@ def test_the_verdict_is_right_whatever_was_lost(
     objective and nothing is altered, failed only when they do not or something is; open only when the interval of the
     RPO holds the objective, or without an acknowledged write."""
     ledger, taken = ledger_of(history)
-    acknowledged = {n for n, write in enumerate(history, 1) if write.outcome is Outcome.OK}
+    acknowledged = {n for n, write in enumerate(history, 1) if write.outcome is WriteOutcome.OK}
     there = [Record(n, str(n).encode()) for n, moment in taken.items() if moment <= point]
     altered = damage != "none"
     match damage:
@@ -98,7 +98,9 @@ def test_the_verdict_is_right_whatever_was_lost(
             there = [record for record in there if not pairs or record.seq != pairs[0]]
             altered = bool(pairs)
         case "refused and there":
-            refused = [n for n, write in enumerate(history, 1) if write.outcome is Outcome.FAIL]
+            refused = [
+                n for n, write in enumerate(history, 1) if write.outcome is WriteOutcome.FAIL
+            ]
             there += [Record(n, str(n).encode()) for n in refused[:1]]
             altered = bool(refused)
         case _:
@@ -127,7 +129,7 @@ def test_the_bound_of_nothing_lost_is_one(count: int) -> None:
     """With 0 lost of n writes the exact bound at 95 % is 1 - 0.05^(1/n): 3/n is never below it, and from 30 writes on
     within a twentieth and a bit of it. The report has it."""
     attempts = [
-        Attempt(n, sha256(b"").hexdigest(), "", n, Outcome.OK, n + 0.5)
+        Attempt(n, sha256(b"").hexdigest(), "", n, WriteOutcome.OK, n + 0.5)
         for n in range(1, min(count, 200) + 1)
     ]
     ledger = Ledger(Path("generated"), "w", attempts, boot="")
@@ -144,7 +146,7 @@ def test_the_bound_of_nothing_lost_is_one(count: int) -> None:
 
 def test_an_open_loss_is_not_bounded() -> None:
     """When nothing came back the RPO has no upper end, and no objective is met, however generous."""
-    attempts = [Attempt(1, sha256(b"").hexdigest(), "", 1.0, Outcome.OK, 1.5)]
+    attempts = [Attempt(1, sha256(b"").hexdigest(), "", 1.0, WriteOutcome.OK, 1.5)]
     found = Ledger(Path("generated"), "w", attempts, boot="").compare([])
     judge = Judge()
     loss.judged(judge, found, Interval(2.0, 2.1), 1e9)

@@ -12,7 +12,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
-from pytest_k8sha.faults.probes.data_loss.writes import Attempt, Outcome, Record
+from pytest_k8sha.faults.probes.data_loss.writes import Attempt, Record, WriteOutcome
 from pytest_k8sha.faults.probes.interval import Interval, worst
 from pytest_k8sha.faults.probes.measurement import Measurement, MeasurementResult
 from pytest_k8sha.faults.probes.outage import Fault, Outage
@@ -57,9 +57,9 @@ class MemoryStore:
     def __init__(self) -> None:
         self.records: dict[int, bytes] = {}
 
-    def write(self, seq: int, payload: bytes) -> Outcome:
+    def write(self, seq: int, payload: bytes) -> WriteOutcome:
         self.records[seq] = payload
-        return Outcome.OK
+        return WriteOutcome.OK
 
     def read(self) -> list[Record]:
         return [Record(seq, payload) for seq, payload in self.records.items()]
@@ -121,7 +121,7 @@ def test_the_result_has_the_lost_writes(tmp_path: Path) -> None:
 
 
 def test_a_store_that_acknowledged_nothing_is_inconclusive(tmp_path: Path) -> None:
-    store: Any = SimpleNamespace(write=lambda *_: Outcome.FAIL, read=list)
+    store: Any = SimpleNamespace(write=lambda *_: WriteOutcome.FAIL, read=list)
     with Measurement() as measurement:
         measurement.add_ledger(Ledger.open(tmp_path / "ledger"), store, rate=200)
     with pytest.raises(Inconclusive, match="no write"):
@@ -142,11 +142,11 @@ def test_the_recovery_is_that_of_the_slowest_client() -> None:
 
 def test_a_ledger_as_samples_and_as_known_before_a_read(tmp_path: Path) -> None:
     attempts = [
-        Attempt(1, "", "", 1.0, Outcome.OK, 1.5),
-        Attempt(2, "", "", 2.0, Outcome.FAIL, 2.5),
+        Attempt(1, "", "", 1.0, WriteOutcome.OK, 1.5),
+        Attempt(2, "", "", 2.0, WriteOutcome.FAIL, 2.5),
     ]
     ledger = Ledger(tmp_path, "writer", [*attempts, Attempt(3, "", "", 3.0)], boot="")
     assert [(sample.k, sample.ok) for sample in ledger.samples()] == [(1, True), (2, False)]
     outcomes = [attempt.outcome for attempt in ledger.with_outcomes_of({2}).attempts.values()]
-    assert outcomes == [Outcome.INFO, Outcome.FAIL, Outcome.INFO]
+    assert outcomes == [WriteOutcome.INFO, WriteOutcome.FAIL, WriteOutcome.INFO]
     assert ledger.acknowledged() == attempts[:1]

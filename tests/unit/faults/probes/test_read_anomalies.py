@@ -15,10 +15,10 @@ from pytest_k8sha.faults.probes.data_loss.read_anomalies import (
     as_bits,
     find_anomalies,
 )
-from pytest_k8sha.faults.probes.data_loss.writes import Attempt, Outcome
+from pytest_k8sha.faults.probes.data_loss.writes import Attempt, WriteOutcome
 from tests import porcupine
 
-OK, FAIL, INFO = Outcome.OK, Outcome.FAIL, Outcome.INFO
+OK, FAIL, INFO = WriteOutcome.OK, WriteOutcome.FAIL, WriteOutcome.INFO
 
 
 def history(outcomes, *reads):

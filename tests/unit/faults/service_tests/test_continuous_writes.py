@@ -12,14 +12,14 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.kube.streaming.execute import Executed
+from pytest_k8sha.clusters.kube.streaming.execute import ExecResult
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.assertions import blocks
 from pytest_k8sha.core.errors import ClusterLost, Inconclusive, UsageError
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
 from pytest_k8sha.faults.probes.data_loss.writer import LedgerWriter
-from pytest_k8sha.faults.probes.data_loss.writes import Outcome
+from pytest_k8sha.faults.probes.data_loss.writes import WriteOutcome
 from pytest_k8sha.faults.probes.fault_events import announced
 from pytest_k8sha.faults.probes.outage import Fault
 from pytest_k8sha.faults.service_tests.writes import continuous, verdict
@@ -365,7 +365,7 @@ def test_keys_and_values_may_be_bytes() -> None:
     "result",
     [
         False,
-        Executed(1, "", "refused"),
+        ExecResult(1, "", "refused"),
         SimpleNamespace(returncode=2),
         SimpleNamespace(status=503),
         SimpleNamespace(status_code=302),
@@ -404,11 +404,11 @@ def test_a_slow_write_delays_the_next_one(tmp_path) -> None:
     in_flight = threading.Lock()
     were_alone = []
 
-    def write(seq: int, payload: bytes) -> Outcome:
+    def write(seq: int, payload: bytes) -> WriteOutcome:
         were_alone.append(not in_flight.locked())
         with in_flight:
             clock.pause(0.02)
-        return Outcome.OK
+        return WriteOutcome.OK
 
     store = SimpleNamespace(write=write)
     with (

@@ -142,7 +142,7 @@ def test_silence_is_proved_only_by_requests(
             "",
             "",
             invoked,
-            ledgers.Outcome.INFO if settled is None else ledgers.Outcome.OK,
+            ledgers.WriteOutcome.INFO if settled is None else ledgers.Outcome.OK,
             settled,
         )
         for n, (invoked, settled) in enumerate(times)

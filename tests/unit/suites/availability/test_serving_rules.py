@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.kube.streaming.execute import Executed
+from pytest_k8sha.clusters.kube.streaming.execute import ExecResult
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, TransportError
 from pytest_k8sha.core.kubernetes.well_known_labels import CONTROL_PLANE
 from pytest_k8sha.core.model import Verdict
@@ -169,7 +169,7 @@ def test_a_workload_says_where_its_data_lie() -> None:
     [
         (TransportError("timeout", method="EXEC", path="/", cause="late"), None, set(), False),
         # Of which an empty file is left.
-        (Executed(1, "", "No space left on device"), None, set(), False),
+        (ExecResult(1, "", "No space left on device"), None, set(), False),
         (
             ApiError(500, method="EXEC", path="/", message="no such program: sh"),
             "same",
@@ -196,10 +196,10 @@ def test_a_mark_that_may_have_been_written_is_removed(
     keeps it; a pod that runs no command has written nothing."""
     files: set[str] = set()
 
-    def execute(_: Any, __: str, ___: str, words: list[str], **____: Any) -> Executed:
+    def execute(_: Any, __: str, ___: str, words: list[str], **____: Any) -> ExecResult:
         if words[2] == data_persistence.REMOVE and removes is None:
             files.discard(words[-1])
-            return Executed(0, "", "")
+            return ExecResult(0, "", "")
         if words[2] == data_persistence.WRITE and not isinstance(writes, ApiError):
             files.add(words[-1])
         if isinstance(writes, Exception):

@@ -34,7 +34,7 @@ def judged(
     kind: str,
     spec: dict[str, Any],
     status: dict[str, Any] | None = None,
-    systems: tuple[storage.Storage, ...] = rook.CEPH,
+    systems: tuple[storage.StorageHealthRule, ...] = rook.CEPH,
 ) -> tuple[Verdict, list[str]]:
     """The verdict and the cause codes of one object, in a cluster that serves no other kind."""
     one = {
@@ -238,7 +238,7 @@ def test_every_pool_of_minio_can_lose_a_server(servers: tuple[int, ...], verdict
     ],
 )
 def test_a_resource_check_reports_one_finding_for_each_object(
-    check: Any, system: storage.Storage, spec: dict[str, Any], status: dict[str, Any]
+    check: Any, system: storage.StorageHealthRule, spec: dict[str, Any], status: dict[str, Any]
 ) -> None:
     """The finding equals that of `judge_all`, so stored baselines and exceptions still match it."""
     obj = {

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.kube.streaming.execute import Executed
+from pytest_k8sha.clusters.kube.streaming.execute import ExecResult
 from pytest_k8sha.clusters.providers.base import Address
 from pytest_k8sha.core.errors import ApiError, Inconclusive
 from pytest_k8sha.faults.chaos.effects import reachability
@@ -15,7 +15,7 @@ from pytest_k8sha.faults.chaos.engine import Observation
 from pytest_k8sha.systems.chaos_mesh import partitioner
 
 PEER = Address("10.244.0.7", 5432)
-TIMEOUT = Executed(124, "", "")
+TIMEOUT = ExecResult(124, "", "")
 
 
 def test_only_an_api_endpoint_is_blocked_by_port() -> None:
@@ -59,14 +59,14 @@ def test_a_partition_that_would_block_too_much_or_too_little_is_refused(
 def test_a_failed_tool_is_not_a_dropped_packet(
     code: int, output: str, expected: bool | None
 ) -> None:
-    assert reachability.answered(Executed(code, "", output)) is expected
+    assert reachability.answered(ExecResult(code, "", output)) is expected
 
 
 class Partitioned:
     """A partitioned pod whose container can be stopped. ``result`` is None while no command can run."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        self.result: Executed | None = TIMEOUT
+        self.result: ExecResult | None = TIMEOUT
         self.state, self.injected = "running", True
         fault = SimpleNamespace(inject=lambda: None, status=lambda: Observation(self.injected, ""))
         monkeypatch.setattr(reachability, "execute", self.execute)
@@ -86,7 +86,7 @@ class Partitioned:
             "status": {"containerStatuses": [{"state": {self.state: {}}}]},
         }
 
-    def execute(self, *_: Any, **__: Any) -> Executed:
+    def execute(self, *_: Any, **__: Any) -> ExecResult:
         if self.result is None:
             raise ApiError(500, method="EXEC", path="/", reason="", message="container not found")
         return self.result

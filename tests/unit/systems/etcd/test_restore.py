@@ -31,7 +31,7 @@ from pytest_k8sha.disaster_recovery.backup.plan import EtcdPlan, Objectives
 from pytest_k8sha.faults.chaos import lock
 from pytest_k8sha.faults.probes.data_loss.loss import Loss
 from pytest_k8sha.faults.probes.data_loss.writes import Attempt
-from pytest_k8sha.faults.probes.data_loss.writes import Outcome as Written
+from pytest_k8sha.faults.probes.data_loss.writes import WriteOutcome as Written
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.outage import Fault, Outage
 from pytest_k8sha.faults.probes.sample import Outcome, Sample

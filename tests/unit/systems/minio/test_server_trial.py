@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha.clusters.kube.streaming.execute import Executed
+from pytest_k8sha.clusters.kube.streaming.execute import ExecResult
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.rules.workloads.networking.pod_access import route_to, temporary_volume
 from pytest_k8sha.systems.minio import client
@@ -225,7 +225,7 @@ def test_the_script_ends_with_the_client_or_at_its_limit(
     ],
 )
 def test_a_refused_login_is_not_a_lost_object(error: str, *, is_missing: bool) -> None:
-    failing = SimpleNamespace(run=lambda *_, **__: Executed(1, "", error))
+    failing = SimpleNamespace(run=lambda *_, **__: ExecResult(1, "", error))
     minio: Any = SimpleNamespace(layout=layout(4, 1, 2), client=lambda _: failing)
     bucket = Bucket(minio, ["m-0"], "", 5)
     assert bucket.download([1]) == ([], "" if is_missing else error)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.clusters.kube.streaming.execute import Executed
+from pytest_k8sha.clusters.kube.streaming.execute import ExecResult
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED
 from pytest_k8sha.disaster_recovery.backup.databases.scratch_pod import load_errors
@@ -45,7 +45,7 @@ pytestmark = linux_scripts
 )
 def test_only_errors_that_lose_data_are_reported(error: str, statement: str, reported: str) -> None:
     output = f"psql:<stdin>:9: ERROR:  {error} psql:<stdin>:9: STATEMENT:  {statement}\npsql exited with code 0\n"
-    assert load_errors(Executed(0, output, ""), scratch.scripts(lambda _: [])) == (
+    assert load_errors(ExecResult(0, output, ""), scratch.scripts(lambda _: [])) == (
         reported,
         int(not reported),
     )
@@ -75,7 +75,7 @@ def test_only_its_own_dumps_need_the_end_marker(text: str, code: int, tmp_path: 
 
 
 def test_a_restore_that_stops_early_is_an_error() -> None:
-    done = Executed(0, "psql exited with code 2\n", "")
+    done = ExecResult(0, "psql exited with code 2\n", "")
     assert load_errors(done, scratch.scripts(lambda _: []))[0] == "psql exited with code 2"
 
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.clusters.kube.streaming.execute import Executed
+from pytest_k8sha.clusters.kube.streaming.execute import ExecResult
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.disaster_recovery.backup.databases.scratch_pod import load_errors
@@ -52,7 +52,7 @@ class Server:
 
     def load(self, text):
         (self.home / "dump").write_text(text)
-        return load_errors(Executed(0, self.run(self.scripts.load), ""), self.scripts)[0]
+        return load_errors(ExecResult(0, self.run(self.scripts.load), ""), self.scripts)[0]
 
 
 @pytest.fixture(scope="module")

@@ -11,7 +11,7 @@ from pytest_k8sha.core.kubernetes.owners import owner_of, without_template_hash
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.faults.probes.data_loss.stores import READ_TIMEOUT, FileStore
-from pytest_k8sha.faults.probes.data_loss.writes import Outcome, Record
+from pytest_k8sha.faults.probes.data_loss.writes import Record, WriteOutcome
 from pytest_k8sha.systems.helm.releases.objects import CLAIM
 from pytest_k8sha.systems.helm.upgrades.real_pods.observations import Reason
 from pytest_k8sha.whatif.change.manifests import Key
@@ -80,7 +80,7 @@ class ClaimStore:
 
         require_own_volume(self._cluster, self._claim)
         for mount in writable:
-            if self._file(mount).write(seq, payload) is Outcome.OK:
+            if self._file(mount).write(seq, payload) is WriteOutcome.OK:
                 self._written.append(mount)
                 return
         raise NotEvaluated("its containers lack sh and sync, or may not write to it")

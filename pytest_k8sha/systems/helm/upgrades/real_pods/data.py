@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import K8shaError, NotEvaluated
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
-from pytest_k8sha.faults.probes.data_loss.writes import Outcome
+from pytest_k8sha.faults.probes.data_loss.writes import WriteOutcome
 from pytest_k8sha.systems.helm.upgrades.real_pods import claims, databases
 from pytest_k8sha.systems.helm.upgrades.real_pods.observations import Data
 
@@ -59,7 +59,7 @@ class DataTracker:
         path = earlier.path if earlier else self._folder / nonce("ledger")
         with closing(Ledger.open(path)) as ledger, ledger.write() as attempt:
             store.write(attempt.seq, attempt.payload)
-            attempt.outcome = Outcome.OK
+            attempt.outcome = WriteOutcome.OK
         self._ledgers[store] = ledger
 
     def _read(self, store: Store) -> Data:
