@@ -31,6 +31,9 @@ NAMES = {
     "rules.check_index": {"bundled_test": "_compat.bundled_test:bundled_test"},
     "rules.lint.declarations": {"set_rule": "_compat.declarations:set_rule"},
     "rules.lint.for_systems.network_addons": {"release_rule": "_compat.declarations:release_rule"},
+    "systems.helm.releases.containers.container": {
+        "port_number": "core.kubernetes.ports:port_number"
+    },
     "systems.helm.upgrades.checks": {"release_check": "_compat.declarations:release_check"},
     "suites.failover.federation_trials": {"trial": "_compat.declarations:trial"},
     "faults.chaos.abort": {
@@ -1256,6 +1259,12 @@ NAMES = {
         "TEMPORARY_LABELS": "_compat.system_constants:TEMPORARY_LABELS",
     },
     "rules.workloads.pod_specs.images": {"REASONS": "core.kubernetes.pod_status:IMAGE_ERRORS"},
+    "rules.workloads.pod_specs.ports": {
+        "command_line": "core.kubernetes.flags:command_line",
+        "target_of": "core.kubernetes.ports:target_of",
+        "numbers_by_name": "core.kubernetes.ports:numbers_by_name",
+        "declared": "core.kubernetes.ports:declared_numbers",
+    },
     "rules.workloads.references": {"IDLE": "rules.workloads.scaling.autoscalers:IDLE"},
     "rules.workloads.scaling.scale_to_zero": {
         "AutoscalerProblem": "_compat.results:AutoscalerProblem",
@@ -1271,6 +1280,7 @@ NAMES = {
         "claim_names": "rules.workloads.scheduler.volumes:claim_names"
     },
     "rules.workloads.workload": {
+        "ports_of": "core.kubernetes.ports:ports_of",
         "long_running": "core.kubernetes.containers:long_running",
         "CONTROLLER_LABELS": "_compat.system_constants:CONTROLLER_LABELS",
         "INJECTED_IMAGE": "systems.istio:INJECTED_IMAGE",

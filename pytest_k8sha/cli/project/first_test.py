@@ -9,6 +9,8 @@ from dataclasses import dataclass
 from pytest_k8sha.cli.project.repository import workloads
 from pytest_k8sha.clusters.kube.normalize import built_in
 from pytest_k8sha.core.kubernetes.objects import Object, labels_of
+from pytest_k8sha.core.kubernetes.pod_templates import template_of
+from pytest_k8sha.core.kubernetes.ports import port_number, target_port_number
 from pytest_k8sha.core.kubernetes.selectors import covers
 
 MAX_INLINE = 100
@@ -116,7 +118,7 @@ def _applied(sources: Sequence[str], objects: list[Object]) -> str:
 def _requests(objects: list[Object]) -> Iterator[Request]:
     """Yields a request for each workload with a plain HTTP probe. Skips probes with headers, which may be required."""
     for manifest in workloads(objects):
-        template = (manifest.get("spec") or {}).get("template") or manifest  # a Pod has none
+        template = template_of(manifest)
         probe = _first_http_probe(template)
         if probe is None:
             continue
@@ -150,8 +152,7 @@ def _request(
     namespace = meta.get("namespace", "")
     labels = labels_of(template)
     # A probe and a Service may each give the port by its name or by its number.
-    numbers = {port.get("name"): port["containerPort"] for port in container.get("ports") or []}
-    probed: int | str = numbers.get(get["port"]) or get["port"]
+    probed: int | str = port_number(container, get["port"]) or get["port"]
     path = "/" + get.get("path", "/").lstrip("/")
     for service in objects:
         selector = (
@@ -162,8 +163,7 @@ def _request(
 
         ports = service["spec"].get("ports") or []
         for port in ports:
-            target = port.get("targetPort", port["port"])
-            if numbers.get(target, target) == probed:
+            if target_port_number(port, template["spec"]) == probed:
                 number = (
                     port["port"] if len(ports) > 1 else 0
                 )  # 0: the test need not name the only port

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.verbs.pods import pods_of
 from pytest_k8sha.core.errors import Inconclusive, UsageError
+from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
+from pytest_k8sha.core.kubernetes.ports import ports_of, target_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
@@ -29,7 +31,7 @@ def endpoint(client: Client, obj: Object, port: int | str) -> tuple[Object, int]
     if isinstance(target, int) and target:
         return pods[0], target
 
-    ports = _declared_ports(pods[0])
+    ports = ports_of(long_running(pods[0]["spec"]))
     for declared in ports:
         if target in {0, declared.get("name")}:
             return pods[0], int(declared["containerPort"])
@@ -45,18 +47,11 @@ def is_running(pod: Object) -> bool:
     return value_at(pod, "status.phase") == "Running" and not is_being_deleted(pod)
 
 
-def _declared_ports(pod: Object) -> list[dict[str, Any]]:
-    ports: list[dict[str, Any]] = []
-    for container in [*pod["spec"]["containers"], *(pod["spec"].get("initContainers") or [])]:
-        ports += container.get("ports") or []
-    return ports
-
-
 def _target_port(service: Object, port: int | str) -> int | str:
     ports = service["spec"].get("ports") or []
     for declared in ports:
         if port in {0, declared["port"], declared.get("name")}:
-            target = declared.get("targetPort") or declared["port"]
+            target = target_of(declared)
             return target if isinstance(target, int) else str(target)
 
     allowed = [str(declared["port"]) for declared in ports]

@@ -23,6 +23,7 @@ from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.kubernetes.owners import controller, without_template_hash
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
+from pytest_k8sha.core.kubernetes.ports import declared_numbers
 from pytest_k8sha.core.model import LABEL_RUN
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.disaster_recovery.databases.engine import (
@@ -249,7 +250,7 @@ def _is_candidate(engine: Engine, container: Object, *, has_claim: bool) -> bool
         *command_line(container),
     ]
     texts += [variable["name"] for variable in container.get("env") or [] if has_claim]
-    ports = [port["containerPort"] for port in container.get("ports") or []]
+    ports = declared_numbers([container])
     return engine.port in ports or bool(re.search(engine.keywords, " ".join(texts), re.IGNORECASE))
 
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.dependencies.settings import config_map_names
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
+from pytest_k8sha.core.kubernetes.ports import target_of
 from pytest_k8sha.disaster_recovery.databases.engine import Endpoint
 from pytest_k8sha.disaster_recovery.databases.services import (
     READ,
@@ -94,7 +95,7 @@ def _proxies(database: PodDatabase, services: set[str]) -> Iterator[Endpoint]:
             continue
 
         for port in service["spec"].get("ports") or []:
-            is_for_database = {port["port"], port.get("targetPort")} & database_ports
+            is_for_database = {port["port"], target_of(port)} & database_ports
             if is_for_database and role_of_name(port.get("name", "")) != READ:
                 yield Endpoint.of_service(name, database.namespace, port["port"], is_proxy=True)
 

@@ -11,9 +11,11 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.containers import long_running
+from pytest_k8sha.core.kubernetes.endpoints import ready_endpoints, slices_of
+from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, name_of
 from pytest_k8sha.core.kubernetes.owners import controller
-from pytest_k8sha.core.kubernetes.well_known_labels import SERVICE_NAME
+from pytest_k8sha.core.kubernetes.ports import numbers_by_name, target_of
 from pytest_k8sha.core.wait import wait_at_most
 
 if TYPE_CHECKING:
@@ -167,15 +169,14 @@ def classify(
 
 def _port_names(pods: Sequence[Object], port: int) -> Iterator[str]:
     for pod in pods:
-        for container in pod["spec"]["containers"]:
-            for declared in container.get("ports") or []:
-                if declared["containerPort"] == port and declared.get("name"):
-                    yield declared["name"]
+        for name, number in numbers_by_name(long_running(pod["spec"])).items():
+            if number == port:
+                yield name
 
 
 def _ports_leading_to(spec: Object, targets: Collection[int | str]) -> list[int]:
     ports = spec.get("ports") or []
-    return [port["port"] for port in ports if port.get("targetPort", port["port"]) in targets]
+    return [port["port"] for port in ports if target_of(port) in targets]
 
 
 def _is_meant_for(
@@ -207,7 +208,7 @@ def _declared_role(
         return ""
 
     # Without a selector, the primary writes its own address to the Endpoints that hold its lock.
-    own_slices = _slices_of(name_of(service), slices)
+    own_slices = slices_of(name_of(service), slices)
     names_leader = any("leader" in annotations_of(item) for item in own_slices)
     return WRITE if names_leader or _is_lock(service, pods) else ""
 
@@ -235,18 +236,11 @@ def _by_address(pods: Sequence[Object]) -> dict[str, str]:
     return {ip["ip"]: name_of(pod) for pod in pods for ip in pod["status"].get("podIPs") or []}
 
 
-def _slices_of(name: str, slices: Sequence[Object]) -> list[Object]:
-    return [item for item in slices if labels_of(item).get(SERVICE_NAME) == name]
-
-
 def _addresses(name: str, services: Sequence[Object], slices: Sequence[Object]) -> set[str]:
     """Returns the ready addresses of a Service. The cluster IP of another Service stands for that one's addresses."""
     addresses = set()
-    for item in _slices_of(name, slices):
-        for endpoint in item.get("endpoints") or []:
-            # An endpoint without the condition counts as ready.
-            if value_at(endpoint, "conditions.ready") is not False:
-                addresses.update(endpoint["addresses"])
+    for endpoint in ready_endpoints(slices_of(name, slices)):
+        addresses.update(endpoint["addresses"])
 
     siblings = [service for service in services if name_of(service) != name]
     for other in siblings:

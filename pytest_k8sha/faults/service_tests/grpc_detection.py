@@ -10,6 +10,8 @@ from urllib.parse import urlsplit
 
 from pytest_k8sha.clusters.kube.protobuf import varint
 from pytest_k8sha.core.errors import WaitTimeout
+from pytest_k8sha.core.kubernetes.containers import long_running
+from pytest_k8sha.core.kubernetes.ports import target_port_number
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes import one_shot
 from pytest_k8sha.faults.probes.clients.grpc_client import status_of
@@ -37,16 +39,13 @@ def is_declared(service_port: Object) -> bool:
 
 def find_probe(service_port: Object, pods: Iterable[Object]) -> Object | None:
     """Returns the field ``grpc`` of a container's probe on the target port of a Service port."""
-    target_port = service_port.get("targetPort") or service_port["port"]
-    containers = [container for pod in pods for container in pod["spec"]["containers"]]
-
-    for container in containers:
-        numbers = {port.get("name"): port["containerPort"] for port in container.get("ports", [])}
-        number = numbers.get(target_port, target_port)
-        for kind in ("readinessProbe", "livenessProbe", "startupProbe"):
-            probe: Object = container.get(kind, {}).get("grpc", {})
-            if probe.get("port") == number:
-                return probe
+    for pod in pods:
+        number = target_port_number(service_port, pod["spec"])
+        for container in long_running(pod["spec"]):
+            for kind in ("readinessProbe", "livenessProbe", "startupProbe"):
+                probe: Object = container.get(kind, {}).get("grpc", {})
+                if probe and probe.get("port") == number:
+                    return probe
     return None
 
 

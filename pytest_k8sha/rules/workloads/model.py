@@ -17,6 +17,12 @@ from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.kubernetes.objects import Object, labels_of, value_at
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
+from pytest_k8sha.core.kubernetes.ports import (
+    declared_numbers,
+    numbers_by_name,
+    ports_of,
+    target_of,
+)
 from pytest_k8sha.core.kubernetes.rollouts import uses_recreate
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.rules.workloads.indexes import Contents, Indexes
@@ -30,7 +36,7 @@ from pytest_k8sha.rules.workloads.state import (
     is_monitoring_port,
     may_keep_data,
 )
-from pytest_k8sha.rules.workloads.workload import Workload, ports_of, role_of
+from pytest_k8sha.rules.workloads.workload import Workload, role_of
 
 __all__ = [
     "ALONE", "OBSERVED", "SINGLE_WORKER",
@@ -149,9 +155,9 @@ class Inventory(Contents):
             for_metrics = _METRICS_SERVICE.search(service["metadata"]["name"]) and not has_clients
             for port in value_at(service, "spec.ports") or []:
                 if for_metrics or is_monitoring_port(port):
-                    observed.add(_target_port(port))
+                    observed.add(target_of(port))
                 else:
-                    served.add(_target_port(port))
+                    served.add(target_of(port))
 
         # A Service may refer to a port by name or by number, so both get the same classification.
         for container in long_running(workload.pod):
@@ -334,15 +340,9 @@ def _domain(node: Object, key: str) -> str:
     return str(labels_of(node).get(key) or name)
 
 
-def _target_port(port: Mapping[str, Any]) -> Any:
-    return port.get("targetPort", port.get("port"))
-
-
 def _target_ports(service: Object) -> set[Any]:
-    return set(map(_target_port, value_at(service, "spec.ports") or []))
+    return set(map(target_of, value_at(service, "spec.ports") or []))
 
 
 def _port_names_and_numbers(container: Mapping[str, Any]) -> set[Any]:
-    return {
-        port.get(key) for port in container.get("ports") or [] for key in ("containerPort", "name")
-    } - {None}
+    return {*declared_numbers([container]), *numbers_by_name([container])}

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.kubernetes.image_names import program_of
+from pytest_k8sha.core.kubernetes.ports import declared_numbers
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -96,11 +97,7 @@ def is_database(workload: Workload) -> bool:
 def is_cache(workload: Workload, containers: Sequence[Object] = ()) -> bool:
     """Whether a database is one that often keeps its data only in memory, judged by all or the given containers."""
     containers = containers or [*workload.containers, *workload.sidecars]
-    ports = {
-        port.get("containerPort")
-        for container in containers
-        for port in container.get("ports") or []
-    }
+    ports = declared_numbers(containers)
     return bool(ports & _CACHE_PORTS) or any(_CACHE.search(program_of(c)) for c in containers)
 
 

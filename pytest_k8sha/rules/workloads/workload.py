@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
@@ -10,6 +10,7 @@ from typing import Any
 from pytest_k8sha.core.kubernetes.containers import long_running, native_sidecars
 from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, group_of, labels_of
 from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.ports import ports_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads.admission.injectors import proxy_names
 
@@ -168,10 +169,6 @@ class Workload:
     @property
     def _template(self) -> Object:
         return self.template or (self.obj.get("spec") or {}).get("template") or {}
-
-
-def ports_of(containers: Iterable[Mapping[str, Any]]) -> list[Object]:
-    return [port for container in containers for port in container.get("ports") or []]
 
 
 def role_of(pod: Mapping[str, Any]) -> str:

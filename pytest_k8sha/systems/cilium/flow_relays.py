@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.streaming.execute import ExecResult, execute
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
+from pytest_k8sha.core.kubernetes.ports import numbers_by_name
 from pytest_k8sha.core.network.addresses import join_host_port
 from pytest_k8sha.extension import FlowRelay, Inconclusive, name_of
 
@@ -45,10 +46,7 @@ def _peers(cluster: Cluster, relay: Object) -> dict[str, bool]:
     if not local:
         raise Inconclusive(f"the node of {name_of(relay)} has no ready pod with the label {AGENTS}")
 
-    ports = (
-        port for container in relay["spec"]["containers"] for port in container.get("ports") or []
-    )
-    port = next((p["containerPort"] for p in ports if p.get("name") == "grpc"), PORT)
+    port = numbers_by_name(relay["spec"]["containers"]).get("grpc", PORT)
     address = relay["status"]["podIP"]
     command = [
         "hubble",

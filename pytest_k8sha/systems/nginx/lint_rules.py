@@ -9,6 +9,7 @@ from functools import cache, lru_cache
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.ports import target_of, target_port_number
 from pytest_k8sha.extension import FieldPath, LintRules, Rule, annotations_of, lint_rule, value_at
 
 if TYPE_CHECKING:
@@ -54,7 +55,7 @@ def _unconfigured_pods(scope: Scope) -> list[Pod]:
 def _service(service: Object, scope: Scope) -> Iterator[Finding]:
     """Reports a Service that targets another port than 80 of an nginx with the default configuration."""
     service_ports = value_at(service, "spec.ports") or []
-    targets = {port.get("targetPort", port["port"]) for port in service_ports}
+    targets = {target_of(port) for port in service_ports}
     if not targets or 80 in targets or value_at(service, "spec.clusterIP") == "None":
         return
     if not any(pod.is_selected_by(service) for pod in _unconfigured_pods(scope)):
@@ -66,9 +67,7 @@ def _service(service: Object, scope: Scope) -> Iterator[Finding]:
         return
 
     # containerPort only gives a port a name. It does not change the port on which a program listens.
-    declared = pods[0].containers[0].spec.get("ports") or []
-    numbers = {port.get("name"): port["containerPort"] for port in declared}
-    ports = {numbers.get(target, target) for target in targets}
+    ports = {target_port_number(port, pods[0].spec) or target_of(port) for port in service_ports}
     if 80 not in ports:
         listed = ", ".join(sorted(str(port) for port in ports))
         message = f"it targets port {listed}, but the nginx image listens only on 80"

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.kubernetes.objects import labels_of
-from pytest_k8sha.core.kubernetes.pod_status import is_serving
-from pytest_k8sha.core.kubernetes.selectors import covers
-from pytest_k8sha.rules.tenancy.network.cluster_view import containers
+from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.endpoints import serving_pods
+from pytest_k8sha.core.kubernetes.ports import target_container
 from pytest_k8sha.whatif.change.effects import harmful
 from pytest_k8sha.whatif.change.manifests import Key
 
@@ -80,26 +78,13 @@ def _is_drop(before: int, after: int) -> bool:
 
 def _declaring(pods: Iterable[Object], entry: Object) -> int:
     """Returns how many of the pods declare the target of a Service's port."""
-    return sum(_has_port(pod, entry["targetPort"]) for pod in pods)
-
-
-def _has_port(pod: Object, name_or_number: str | int) -> bool:
-    for container in containers(pod):
-        for port in container.get("ports") or ():
-            if name_or_number in {port.get("name"), port["containerPort"]}:
-                return True
-    return False
+    return sum(target_container(entry, pod["spec"]) is not None for pod in pods)
 
 
 def _services(state: State) -> Iterator[tuple[Key, tuple[Object, list[Object]]]]:
     """Yields each Service with its spec and the pods that are its ready endpoints."""
-    serving = defaultdict(list)
-    for pod in filter(is_serving, state.snapshot["pods"]):
-        serving[pod["metadata"]["namespace"]].append(pod)
+    by_namespace = grouped((pod["metadata"]["namespace"], pod) for pod in state.snapshot["pods"])
 
     for service in state.snapshot["services"]:
         key = Key.of(service)
-        spec = service["spec"]
-        selector = spec.get("selector")
-        selected = [pod for pod in serving[key.namespace] if covers(selector, labels_of(pod))]
-        yield key, (spec, selected)
+        yield key, (service["spec"], serving_pods(service, by_namespace.get(key.namespace, ())))

@@ -15,11 +15,11 @@ from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
+from pytest_k8sha.core.kubernetes.ports import declared_numbers
 from pytest_k8sha.core.model import Purpose
 from pytest_k8sha.rules.workloads import inventory as inventories
 from pytest_k8sha.rules.workloads.purposes import purposes
 from pytest_k8sha.rules.workloads.state import is_cache
-from pytest_k8sha.rules.workloads.workload import ports_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -161,7 +161,7 @@ def _is_scratch(claim: Claim) -> bool:
 def _content_of(workload: Workload, *, is_database: bool) -> Content:
     """Classifies a workload by its main container. Its sidecars may be a cache or a metrics exporter."""
     program = " ".join(map(program_of, workload.default_containers))
-    ports = {port.get("containerPort") for port in ports_of(workload.default_containers)}
+    ports = declared_numbers(workload.default_containers)
     if _BROKER_OR_INDEX.search(program):
         return Content.REPLACEABLE
     if is_database:

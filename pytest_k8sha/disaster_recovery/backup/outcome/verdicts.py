@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.conditions import condition, is_condition_true, is_ready
-from pytest_k8sha.core.kubernetes.containers import all_containers
+from pytest_k8sha.core.kubernetes.endpoints import ready_endpoints, service_selects, slices_of
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_status import waiting_reason
+from pytest_k8sha.core.kubernetes.ports import target_of, target_port_number
 from pytest_k8sha.core.kubernetes.selectors import covers
-from pytest_k8sha.core.kubernetes.well_known_labels import SERVICE_NAME
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.disaster_recovery.backup.outcome import simulation
@@ -26,7 +26,6 @@ from pytest_k8sha.disaster_recovery.backup.outcome.state import (
     volume_key,
 )
 from pytest_k8sha.rules.workloads.pod_specs.pod_references import references
-from pytest_k8sha.rules.workloads.workload import ports_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -283,14 +282,16 @@ class RestoreVerdicts:
 
     def _unknown_target_ports(self, key: Key, service: Object) -> list[str]:
         """Returns the named target ports that none of the selected pods declares."""
-        declared = {
-            port.get("name")
-            for pod in self._state.of_kind("Pod", key.namespace)
-            if covers(service["spec"].get("selector"), labels_of(pod))
-            for port in ports_of(all_containers(pod["spec"]))
-        }
-        targets = [port.get("targetPort") for port in service["spec"].get("ports") or ()]
-        return [name for name in targets if isinstance(name, str) and name not in declared]
+        neighbours = self._state.of_kind("Pod", key.namespace)
+        pods = [pod for pod in neighbours if service_selects(service, pod)]
+
+        unknown = []
+        for port in service["spec"].get("ports") or ():
+            target = target_of(port)
+            is_resolved = any(target_port_number(port, pod["spec"]) for pod in pods)
+            if isinstance(target, str) and not is_resolved:
+                unknown.append(target)
+        return unknown
 
     def _failed_service(self, key: Key, service: Object, workloads: list[Finding]) -> Finding:
         """Judges a Service whose workloads have all failed. Some of their pods may still be ready."""
@@ -320,16 +321,13 @@ class RestoreVerdicts:
         state = self._state
         pods = filter(state.is_ready, state.of_kind("Pod", key.namespace))
         ready = {pod["metadata"]["uid"] for pod in pods}
-        for endpoint_slice in state.of_kind("EndpointSlice", key.namespace):
-            if labels_of(endpoint_slice).get(SERVICE_NAME) != key.name:
-                continue
+        for endpoint_slice in slices_of(key.name, state.of_kind("EndpointSlice", key.namespace)):
             # A pod that lacks the named target port is listed without ports.
             if service["spec"].get("ports") and not endpoint_slice.get("ports"):
                 continue
 
-            for endpoint in endpoint_slice.get("endpoints") or ():
-                is_current = value_at(endpoint, "targetRef.uid") in ready
-                if is_current and value_at(endpoint, "conditions.ready") is not False:
+            for endpoint in ready_endpoints([endpoint_slice]):
+                if value_at(endpoint, "targetRef.uid") in ready:
                     return True
         return False
 

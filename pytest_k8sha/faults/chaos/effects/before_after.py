@@ -17,6 +17,7 @@ from pytest_k8sha.core.errors import (
     TransportError,
     WaitTimeout,
 )
+from pytest_k8sha.core.kubernetes.ports import tcp_ports
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.effects.meters import (
     TargetsMeter,
@@ -275,11 +276,8 @@ def is_servers_own(reason: str, message: str) -> bool:
 
 def port_of(pod: Object, container: str = "") -> int:
     """Returns the first TCP port that a pod or one of its containers declares, or 0."""
-    for spec in pod["spec"]["containers"]:
-        for port in spec.get("ports") or []:
-            if port.get("protocol", "TCP") == "TCP" and container in {"", spec["name"]}:
-                return int(port["containerPort"])
-    return 0
+    containers = [spec for spec in pod["spec"]["containers"] if container in {"", spec["name"]}]
+    return next(iter(tcp_ports(containers)), 0)
 
 
 @dataclass(frozen=True)

@@ -12,8 +12,11 @@ from typing import TYPE_CHECKING, cast
 from pytest_k8sha.clusters.providers.base import Address, SupportsPartitions
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.endpoints import endpoints_in
 from pytest_k8sha.core.kubernetes.objects import labels_of
+from pytest_k8sha.core.kubernetes.ports import tcp_ports
 from pytest_k8sha.core.kubernetes.selectors import covers
+from pytest_k8sha.core.kubernetes.well_known_labels import SERVICE_NAME
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.faults.chaos import preflight
@@ -84,8 +87,8 @@ def api_endpoints(cluster: Cluster) -> list[Address]:
     """Returns the addresses behind the Service ``kubernetes``."""
     slices = cluster.resource("discovery.k8s.io/v1", "EndpointSlice")
     addresses = []
-    for item in slices.list("default", labels="kubernetes.io/service-name=kubernetes"):
-        ips = [ip for endpoint in item.get("endpoints") or [] for ip in endpoint["addresses"]]
+    for item in slices.list("default", labels=f"{SERVICE_NAME}=kubernetes"):
+        ips = [ip for endpoint in endpoints_in([item]) for ip in endpoint["addresses"]]
         for port in item.get("ports") or []:
             addresses += [Address(ip, port["port"], only_port=True) for ip in ips]
     return addresses
@@ -245,11 +248,7 @@ def _pod_addresses(pod: Object) -> list[Address]:
 def _first_tcp_port(pod: Object) -> int:
     """Returns the first TCP port that a pod declares, or else 9. A refusal from a closed port shows connectivity
     too."""
-    for container in pod["spec"]["containers"]:
-        for port in container.get("ports") or []:
-            if port.get("protocol", "TCP") == "TCP":
-                return int(port["containerPort"])
-    return 9
+    return next(iter(tcp_ports(pod["spec"]["containers"])), 9)
 
 
 def _other_side(order: ExperimentSpec) -> OtherSide:

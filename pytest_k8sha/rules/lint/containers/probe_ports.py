@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.ports import declared_numbers, numbers_by_name, target_of
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.workloads.pod_specs import ports
@@ -32,7 +33,7 @@ def probe_ports(container: Container) -> Iterator[Finding]:
     if not probes:
         return
 
-    numbers = ports.numbers_by_name([container.spec])
+    numbers = numbers_by_name([container.spec])
     for port, (probe, kind) in probes.items():
         at = container.location / probe / kind / "port"
         number = numbers.get(port, port)
@@ -55,7 +56,7 @@ def _probes_of(container: Container, port: object) -> set[str]:
 def _wrong_number(container: Container, probe: str, port: int, at: FieldPath) -> Iterator[Finding]:
     code = f"probe-port:{port}"
     settings = list(ports.listen_settings(container.spec))
-    declared = ports.declared(other.spec for other in container.pod.containers)
+    declared = declared_numbers(other.spec for other in container.pod.containers)
     is_alone = sum(not other.is_init for other in container.pod.containers) == 1
 
     # A proxy in another container may listen on the same port of the pod's address.
@@ -73,7 +74,7 @@ def _wrong_number(container: Container, probe: str, port: int, at: FieldPath) ->
         return
 
     for_health = [setting for setting in settings if setting.is_for_health]
-    own = ports.declared([container.spec])
+    own = declared_numbers([container.spec])
     # A program with several ports for requests, such as a proxy, often has one more for its health.
     served = [entry for entry in container.spec.get("ports") or () if not is_monitoring_port(entry)]
     if not for_health and (port in ports.IMPLICIT_PORTS or len(served) > 1):
@@ -113,14 +114,14 @@ def _serves_only_declared_ports(container: Container) -> bool:
     # A configuration file can turn on a health endpoint without naming its port.
     if container.unseen_mounts or container.files:
         return False
-    if _is_for_monitoring(container) or ports.declared([container.spec]) & ports.IMPLICIT_PORTS:
+    if _is_for_monitoring(container) or declared_numbers([container.spec]) & ports.IMPLICIT_PORTS:
         return False
 
     pod = container.pod
     targets = set[object]()
     for service in pod.scope.by_name("", "Service", pod.namespace).values():
         if pod.is_selected_by(service):
-            targets.update(map(ports.target_of, value_at(service, "spec.ports") or ()))
+            targets.update(map(target_of, value_at(service, "spec.ports") or ()))
 
-    own = {*ports.declared([container.spec]), *ports.numbers_by_name([container.spec])}
+    own = {*declared_numbers([container.spec]), *numbers_by_name([container.spec])}
     return bool(targets) and targets <= own

@@ -7,6 +7,12 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.objects import labels_of
+from pytest_k8sha.core.kubernetes.ports import (
+    declared_numbers,
+    numbers_by_name,
+    target_of,
+    target_port_number,
+)
 from pytest_k8sha.core.kubernetes.selectors import required_labels, selects
 from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.rules.lint.declarations import lint_rule
@@ -156,15 +162,15 @@ def _untranslated(
     pod_ports = set[object]()
     translated = {}
     for workload in workloads:
-        numbers = _port_numbers(workload)
-        pod_ports.update(numbers.values())
+        containers = long_running(workload.pod)
+        numbers = numbers_by_name(containers)
+        pod_ports.update(declared_numbers(containers))
         allowed_numbers = {numbers.get(port, port) for port in allowed}
 
         selectors = applied.inventory.indexes.service_selectors(workload.namespace)
         for service in selectors.matching(workload.labels):
             for port in service["spec"].get("ports") or []:
-                target = port.get("targetPort") or port["port"]
-                number = numbers.get(target, target)
+                number = target_port_number(port, workload.pod) or target_of(port)
                 pod_ports.add(number)
 
                 # An entry without a port allows all ports.
@@ -180,15 +186,6 @@ def _untranslated(
             message = f"{written} is the port of Service {name}, but a policy sees the port of its pods, {number}"
             remedy = f"allow port {number}"
             yield PEERS.failed(f"service-port:{written}", at / "port", message, remedy)
-
-
-def _port_numbers(workload: Workload) -> dict[object, object]:
-    """Returns the ports that a workload declares, each by its name if it has one."""
-    numbers = {}
-    for container in long_running(workload.pod):
-        for port in container.get("ports") or []:
-            numbers[port.get("name") or port["containerPort"]] = port["containerPort"]
-    return numbers
 
 
 def _is_empty(selector: Object) -> bool:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import RequestError
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
+from pytest_k8sha.core.kubernetes.ports import target_of
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.rules.tenancy.network.conditions import (
     Condition,
@@ -75,13 +76,9 @@ class ClusterView:
         """Yields each port of a pod that a Service targets, with the Service's entry for it."""
         for service in self.services(pod):
             for entry in service["spec"].get("ports") or ():
-                target = entry.get("targetPort", entry["port"])
-                numbers = (
-                    pod.number(target, entry.get("protocol", TCP))
-                    if isinstance(target, str)
-                    else {target}
-                )
-                yield from ((number, entry) for number in sorted(numbers))
+                number = pod.target_port(entry)
+                if number:
+                    yield number, entry
 
     def backends(
         self, end: End, namespace: str, name: str, *, with_ports: bool = False
@@ -112,7 +109,7 @@ class ClusterView:
 
 def _target_port(entry: Object) -> Condition:
     protocol = entry.get("protocol", TCP)
-    target = entry.get("targetPort", entry["port"])
+    target = target_of(entry)
     if isinstance(target, str):
         return port_range(protocol, name=target)
     return port_range(protocol, target, target)

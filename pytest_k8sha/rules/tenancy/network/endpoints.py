@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
+from pytest_k8sha.core.kubernetes.ports import target_of, target_port_number
 from pytest_k8sha.core.model import ObjectRef
 
 Labels = Mapping[str, str]
@@ -88,6 +89,14 @@ class Pod:
         """The numbers of a named port on this pod: none, one, or several if containers differ only by protocol."""
         return {p.number for p in self.ports if p.name == name and p.protocol == protocol}
 
+    def target_port(self, service_port: Mapping[str, Any]) -> int | None:
+        """The port of this pod to which a Service port leads; None if the pod lacks its name."""
+        ports = [
+            {"name": p.name, "containerPort": p.number, "protocol": p.protocol} for p in self.ports
+        ]
+        # A name is unique only within a container.
+        return target_port_number(service_port, {"containers": [{"ports": [p]} for p in ports]})
+
     def __str__(self) -> str:
         return f"{self.namespace.name}/{self.name}"
 
@@ -138,7 +147,7 @@ class Service:
         ports = tuple(
             ServicePort(
                 port["port"],
-                port.get("targetPort", port["port"]),
+                target_of(port),
                 port.get("protocol", TCP),
                 port.get("nodePort", 0),
             )
@@ -170,12 +179,9 @@ class Service:
                 ):
                     continue
 
-                targets = (
-                    pod.number(entry.target, protocol)
-                    if isinstance(entry.target, str)
-                    else {entry.target}
-                )
-                backends += [(pod, number) for number in sorted(targets)]
+                number = pod.target_port({"targetPort": entry.target, "protocol": protocol})
+                if number:
+                    backends.append((pod, number))
         return backends
 
     def __str__(self) -> str:

@@ -11,12 +11,11 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.owners import controller, is_mirror_pod
+from pytest_k8sha.core.kubernetes.ports import target_of, target_port_number
 from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.rules.workloads.admission import admission_requests
 from pytest_k8sha.rules.workloads.admission.webhooks import RULE, Hook
-from pytest_k8sha.rules.workloads.workload import ports_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -124,18 +123,11 @@ def _judge_port(hook: Hook) -> Iterator[Finding]:
         return
 
     # A port number need not be declared, but a name must.
-    target = ports[0].get("targetPort")
-    if isinstance(target, str) and hook.pods and target not in _port_names(hook.pods):
+    target = target_of(ports[0])
+    if hook.pods and not any(target_port_number(ports[0], pod["spec"]) for pod in hook.pods):
         observation = f"no pod has the port {target} that its Service targets, so the Service has no endpoints"
         remedy = "set targetPort of the Service to a port of the pods"
         yield _failed(hook, "missing-target-port", observation, remedy)
-
-
-def _port_names(pods: Iterable[Object]) -> set[str | None]:
-    names: set[str | None] = set()
-    for pod in pods:
-        names.update(port.get("name") for port in ports_of(all_containers(pod["spec"])))
-    return names
 
 
 def _judge_ca_bundle(hook: Hook) -> Iterator[Finding]:

@@ -12,6 +12,7 @@ from pytest_k8sha.core.kubernetes.image_names import image_of
 from pytest_k8sha.core.kubernetes.limit_ranges import with_defaults
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.pod_quotas import missing_resource
+from pytest_k8sha.core.kubernetes.ports import declared_numbers
 from pytest_k8sha.core.kubernetes.quantity import scaled
 from pytest_k8sha.core.kubernetes.rollouts import (
     is_manual,
@@ -37,11 +38,7 @@ if TYPE_CHECKING:
 def holds_data(workload: Workload) -> bool:
     """Whether the pods may have data of their own, which a second pod would not have or would corrupt."""
     volumes = workload.pod.get("volumes") or []
-    ports = {
-        port.get("containerPort")
-        for container in workload.containers
-        for port in container.get("ports") or []
-    }
+    ports = declared_numbers(workload.containers)
     persistent = any(
         {"persistentVolumeClaim", "hostPath", "nfs", "iscsi", "ephemeral"} & {*item}
         for item in volumes

@@ -9,6 +9,7 @@ from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.ports import ports_of, target_container
 from pytest_k8sha.core.kubernetes.selectors import required_labels
 from pytest_k8sha.rules.workloads.fixes import disruption_budgets
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable, replacing
@@ -16,7 +17,6 @@ from pytest_k8sha.rules.workloads.model import Inventory, Workload
 from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.rules.workloads.pod_specs.container_probes import distinct_probes, probes
 from pytest_k8sha.rules.workloads.pod_specs.container_shutdown import shutdown
-from pytest_k8sha.rules.workloads.workload import ports_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
@@ -130,15 +130,8 @@ def _select(inventory: Inventory, workload: Workload, service: Object) -> Fix | 
     if not selector or {*spec["selector"]} != {*selector} or inventory.services_of(workload):
         return None
 
-    declared = {
-        value
-        for p in ports_of(long_running(workload.pod))
-        for value in (p["containerPort"], p.get("name"))
-    }
-    if (
-        spec.get("type") != "ClusterIP"
-        or not {port.get("targetPort") for port in spec.get("ports") or []} <= declared
-    ):
+    has_all_targets = all(target_container(port, workload.pod) for port in spec.get("ports") or [])
+    if spec.get("type") != "ClusterIP" or not has_all_targets:
         return None
     if not _can_serve(inventory, workload, {**service, "spec": {**spec, "selector": selector}}):
         return None

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
+from pytest_k8sha.core.kubernetes.ports import target_of
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.network.addresses import join_host_port
 
@@ -62,7 +63,7 @@ def route_to(
 def _port_for(service_spec: Object, targets: Collection[object]) -> int | None:
     """Returns the first port of a Service that leads to one of the container's port names or numbers."""
     for entry in service_spec.get("ports") or []:
-        if (entry.get("targetPort") or entry["port"]) in targets:
+        if target_of(entry) in targets:
             port: int = entry["port"]
             return port
     return None

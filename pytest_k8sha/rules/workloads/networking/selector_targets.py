@@ -15,6 +15,11 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.label_index import LabelIndex
 from pytest_k8sha.core.kubernetes.objects import labels_of
+from pytest_k8sha.core.kubernetes.ports import (
+    declared_numbers,
+    numbers_by_name,
+    target_of,
+)
 from pytest_k8sha.core.kubernetes.selectors import required_labels, text
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import Cause, check
@@ -27,7 +32,6 @@ from pytest_k8sha.rules.workloads.pod_placement import affinity_targets
 from pytest_k8sha.rules.workloads.pod_specs.job_templates import can_list_jobs, job_templates
 from pytest_k8sha.rules.workloads.results import code_of
 from pytest_k8sha.rules.workloads.state import is_metrics_port
-from pytest_k8sha.rules.workloads.workload import ports_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -386,9 +390,9 @@ def _find_too_wide_selector(service: Object, workloads: list[Workload]) -> Findi
     if len(workloads) < 2 or spec.get("clusterIP") == "None":
         return None
 
-    declared = [(workload, _port_numbers(workload)) for workload in workloads]
+    declared = [(workload, declared_numbers(long_running(workload.pod))) for workload in workloads]
     for port in spec.get("ports") or []:
-        target = port.get("targetPort") or port.get("port")
+        target = target_of(port)
         servers = [workload for workload, ports in declared if target in ports]
         others = [workload for workload, ports in declared if ports and target not in ports]
         if not (servers and others):
@@ -407,10 +411,6 @@ def _find_too_wide_selector(service: Object, workloads: list[Workload]) -> Findi
     return None
 
 
-def _port_numbers(workload: Workload) -> set[object]:
-    return {port.get("containerPort") for port in ports_of(long_running(workload.pod))}
-
-
 def _judge_named_ports(service: Object, pod_specs: Iterator[Mapping[str, Any]]) -> Finding:
     """Judges whether each named targetPort is declared by at least one of the selected pods."""
     spec = service["spec"]
@@ -418,7 +418,8 @@ def _judge_named_ports(service: Object, pod_specs: Iterator[Mapping[str, Any]]) 
         p["targetPort"] for p in spec.get("ports") or [] if isinstance(p.get("targetPort"), str)
     ]
     while unknown and (pod := next(pod_specs, None)) is not None:
-        names = {port.get("name") for port in ports_of(long_running(pod))}
+        # A name with another protocol has a finding of its own, in `service_endpoints`.
+        names = numbers_by_name(long_running(pod))
         unknown = [name for name in unknown if name not in names]
 
     if not unknown:

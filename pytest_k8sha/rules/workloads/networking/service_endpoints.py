@@ -9,13 +9,19 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.dependencies.settings import config_map_names
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.containers import long_running
+from pytest_k8sha.core.kubernetes.flags import command_line
 from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.ports import (
+    declared_numbers,
+    ports_of,
+    target_of,
+    target_port_number,
+)
 from pytest_k8sha.rules.workloads import remedies
 from pytest_k8sha.rules.workloads.pod_specs import ports
 from pytest_k8sha.rules.workloads.pod_specs.container_fields import is_placeholder
 from pytest_k8sha.rules.workloads.results import uncertain
 from pytest_k8sha.rules.workloads.state import is_metrics_port, is_monitoring_port
-from pytest_k8sha.rules.workloads.workload import ports_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -50,8 +56,8 @@ def _other_pods(
     # A pod without the port is an endpoint for a number, but not for a name.
     numbered = []
     for port in service["spec"].get("ports") or ():
-        if isinstance(ports.target_of(port), int) and not is_metrics_port(port):
-            numbered.append(ports.target_of(port))
+        if isinstance(target_of(port), int) and not is_metrics_port(port):
+            numbered.append(target_of(port))
     if not numbered or len(workloads) + len(jobs) < 2:
         return
 
@@ -113,27 +119,25 @@ def _pods_of_another_service(
 
 def _gets_connections(workload: Workload, service: Object) -> bool:
     """Whether the selected pods of a workload are endpoints for a port that is not only for metrics."""
-    names = {entry.get("name") for entry in ports_of(long_running(workload.pod))}
     for port in service["spec"].get("ports") or ():
-        target = ports.target_of(port)
-        if (isinstance(target, int) or target in names) and not is_metrics_port(port):
+        if target_port_number(port, workload.pod) and not is_metrics_port(port):
             return True
     return False
 
 
 def _shows_port(workload: Workload, port: int) -> bool:
     containers = long_running(workload.pod)
-    return port in ports.declared(containers) | ports.probed(containers)
+    return port in declared_numbers(containers) | ports.probed(containers)
 
 
 def _is_worker(workload: Workload, server: Workload) -> bool:
     """Whether a workload has no port at all, and runs another command than the server."""
     containers = long_running(workload.pod)
-    if not workload.containers or ports.declared(containers) or ports.probed(containers):
+    if not workload.containers or declared_numbers(containers) or ports.probed(containers):
         return False
 
-    command = ports.command_line(workload.default_containers[0])
-    return bool(command) and command not in map(ports.command_line, server.containers)
+    command = command_line(workload.default_containers[0])
+    return bool(command) and command not in map(command_line, server.containers)
 
 
 def _wrong_port(
@@ -141,7 +145,7 @@ def _wrong_port(
 ) -> Finding | None:
     """Reports a port of a Service if the pods of a workload show that they listen elsewhere."""
     containers = long_running(workload.pod)
-    target = ports.target_of(port)
+    target = target_of(port)
     protocols = set()
     for entry in ports_of(containers):
         if target in {entry.get("name"), entry.get("containerPort")}:
@@ -154,7 +158,7 @@ def _wrong_port(
 
     # An injected container may have the port.
     containers += inventory.running_containers(workload)
-    if target in ports.declared(containers):
+    if target in declared_numbers(containers):
         return None
     if any(map(is_placeholder, containers)) or ports.mentions(_settings_text(containers), target):
         return None
@@ -187,7 +191,7 @@ def _meant_port(inventory: Inventory, service: Object, port: Object, workload: W
     used = set[object]()
     for other in inventory.services_of(workload):
         if other["spec"].get("clusterIP") != "None":
-            used.update(map(ports.target_of, other["spec"].get("ports") or ()))
+            used.update(map(target_of, other["spec"].get("ports") or ()))
 
     is_only_port = len(service["spec"]["ports"]) == 1 and not is_monitoring_port(port)
     for entry in ports_of(long_running(workload.pod)):
@@ -219,14 +223,14 @@ def _wrong_protocol(
 ) -> Finding | None:
     """Reports a port of a Service whose target the pods declare only for other ``protocols``."""
     protocol = port.get("protocol", "TCP")
-    target = ports.target_of(port)
+    target = target_of(port)
     if protocol in protocols:
         return None
 
     # A name is looked up together with its protocol. For a number, a declaration is only a hint: TCP is its default,
     # and a server of both protocols often declares one.
     if isinstance(target, int):
-        siblings = [each for each in service["spec"]["ports"] if ports.target_of(each) == target]
+        siblings = [each for each in service["spec"]["ports"] if target_of(each) == target]
         is_probed = target in ports.probed(long_running(workload.pod))
         if "TCP" in protocols or len(siblings) > 1 or is_probed:
             return None

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of
+from pytest_k8sha.core.kubernetes.ports import port_number, target_port_number
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.model import ObjectRef
 
@@ -157,16 +158,14 @@ def _shared_request(inventory: Inventory, service: Object, port: Object) -> tupl
 
 def _scheme_and_path(inventory: Inventory, workload: Workload, port: Object) -> tuple[str, str]:
     """The scheme and path for requests to a Service port, taken from the readiness probe of the same container port."""
-    target = port.get("targetPort", port["port"])
+    target = target_port_number(port, workload.pod)
     for container in inventory.serving(workload):
         http_get = (container.get("readinessProbe") or {}).get("httpGet")
         if not http_get:
             continue
 
         # Both the probe and the Service may name the port, or give its number.
-        numbers = {p.get("name"): p.get("containerPort") for p in container.get("ports") or []}
-        probed = http_get.get("port")
-        if numbers.get(probed, probed) == numbers.get(target, target):
+        if target and port_number(container, http_get.get("port")) == target:
             is_secure = str(http_get.get("scheme", "HTTP")).upper() == "HTTPS"
             scheme = "https" if is_secure else "http"
             return scheme, str(http_get.get("path") or "/")

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.ports import numbers_by_name
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import remedies, unmanaged_pods
@@ -183,7 +184,7 @@ def _compare_probes(workload: Workload, container: Object) -> Finding:
         reason = "it does not have both probes (see AVL-PRB-001)"
         return Finding.not_applicable(name, reason, about=workload)
 
-    ports = {port.get("name"): port.get("containerPort") for port in container.get("ports") or []}
+    ports = numbers_by_name([container])
     identical = handlers_of(ready, ports) == handlers_of(live, ports)
     ready_seconds = _failure_seconds(ready)
     live_seconds = _failure_seconds(live)

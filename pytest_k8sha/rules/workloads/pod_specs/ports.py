@@ -10,6 +10,9 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 
+from pytest_k8sha.core.kubernetes.flags import command_line, parse_flags
+from pytest_k8sha.core.kubernetes.ports import port_number
+
 Container = Mapping[str, Any]
 
 PROBES = ("startupProbe", "livenessProbe", "readinessProbe")
@@ -54,33 +57,8 @@ def _settings(container: Container) -> Iterator[tuple[str, str]]:
     for variable in container.get("env") or ():
         yield variable["name"], str(variable.get("value"))
 
-    arguments = command_line(container)
-    for argument, following in zip(arguments, [*arguments[1:], ""], strict=False):
-        if argument.startswith("-"):
-            name, has_value, value = argument.partition("=")
-            yield name, value if has_value else following
-
-
-def command_line(container: Container) -> list[str]:
-    return [*(container.get("command") or ()), *(container.get("args") or ())]
-
-
-def declared(containers: Iterable[Container]) -> set[int]:
-    """Returns the numbers of the ports that containers declare."""
-    numbers = set[int]()
-    for container in containers:
-        numbers.update(port.get("containerPort") for port in container.get("ports") or ())
-    return numbers
-
-
-def numbers_by_name(containers: Iterable[Container]) -> dict[Any, int]:
-    """Returns the named ports. Of two with one name, the first counts, as for a Service."""
-    numbers: dict[Any, int] = {}
-    for container in containers:
-        for port in container.get("ports") or ():
-            if port.get("name"):
-                numbers.setdefault(port["name"], port.get("containerPort"))
-    return numbers
+    for flag in parse_flags(command_line(container)):
+        yield flag.name, flag.value
 
 
 def network_probes(container: Container) -> Iterator[tuple[str, str, Any]]:
@@ -94,18 +72,12 @@ def network_probes(container: Container) -> Iterator[tuple[str, str, Any]]:
 
 def probed(containers: Iterable[Container]) -> set[int]:
     """Returns the numbers of the ports that probes connect to."""
-    ports = set[int | str]()
+    ports = set[int | None]()
     for container in containers:
-        names = numbers_by_name([container])
-        ports.update(names.get(port, port) for _, _, port in network_probes(container))
+        ports.update(port_number(container, port) for _, _, port in network_probes(container))
 
     # A probe can name a port that its container does not declare.
     return {port for port in ports if isinstance(port, int)}
-
-
-def target_of(service_port: Mapping[str, Any]) -> Any:
-    """Returns the number or name of the pods' port behind a port of a Service."""
-    return service_port.get("targetPort") or service_port.get("port")
 
 
 def mentions(text: str, port: int) -> bool:

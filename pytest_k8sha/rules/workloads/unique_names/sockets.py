@@ -8,14 +8,15 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.ports import numbers_by_name, ports_of
 from pytest_k8sha.core.kubernetes.well_known_labels import OPERATING_SYSTEM
 from pytest_k8sha.rules.workloads.pod_specs import ports
 from pytest_k8sha.rules.workloads.unique_names.conflict import Conflict, in_order
-from pytest_k8sha.rules.workloads.workload import Workload, ports_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.workloads.model import Inventory
+    from pytest_k8sha.rules.workloads.workload import Workload
 
 _CONTAINERS = "spec.template.spec.containers"
 _MAX_DAEMON_SETS = 50
@@ -41,7 +42,7 @@ def container_conflicts(workload: Workload) -> Iterator[Conflict]:
 def port_name_conflicts(inventory: Inventory, workload: Workload) -> Iterator[Conflict]:
     """Yields a name that two ports of a pod have, if a Service has the number of the second and targets the name."""
     containers = long_running(workload.pod)
-    numbers = ports.numbers_by_name(containers)
+    numbers = numbers_by_name(containers)
     for port in ports_of(containers):
         name = port.get("name")
         number = port.get("containerPort")

@@ -14,9 +14,9 @@ from pytest_k8sha.core.kubernetes import pod_resources
 from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_status import long_running_statuses
+from pytest_k8sha.core.kubernetes.ports import ports_of
 from pytest_k8sha.rules.usage.figures import SAMPLE, Figure, Gap, Observation, cores, size
 from pytest_k8sha.rules.workloads.namespaces import is_system
-from pytest_k8sha.rules.workloads.workload import ports_of
 from pytest_k8sha.suites.availability.usage.scope import NAME_PROMETHEUS, Scope, resource
 
 if TYPE_CHECKING:

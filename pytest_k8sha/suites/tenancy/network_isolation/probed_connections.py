@@ -11,9 +11,11 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.owners import controller_name
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
+from pytest_k8sha.core.kubernetes.ports import tcp_ports
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.network import unevaluated
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Namespace, Pod, namespaces_of
@@ -155,10 +157,7 @@ def _find_targets(judge: Judge, probe: ClientPod, namespace: Namespace) -> Itera
         if is_serving(pod) and not pod["spec"].get("hostNetwork")
     }
     for name, pod in workloads.items():
-        declared = [
-            port for container in pod["spec"]["containers"] for port in container.get("ports") or []
-        ]
-        ports = {port["containerPort"] for port in declared if port.get("protocol", TCP) == TCP}
+        ports = set(tcp_ports(long_running(pod["spec"])))
         if not ports:
             about_namespace(judge, namespace.name).skipped(
                 f"{namespace.name}/{name}", "its containers declare no TCP port"

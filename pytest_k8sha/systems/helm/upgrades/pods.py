@@ -6,10 +6,8 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
-from pytest_k8sha.core.kubernetes.containers import all_containers
-from pytest_k8sha.core.kubernetes.objects import labels_of
-from pytest_k8sha.core.kubernetes.pod_status import is_serving
-from pytest_k8sha.core.kubernetes.selectors import covers
+from pytest_k8sha.core.kubernetes.endpoints import serving_pods
+from pytest_k8sha.core.kubernetes.ports import target_port_number
 from pytest_k8sha.rules.workloads.pod_specs.pod_references import (
     CLUSTER_SCOPED,
     Reference,
@@ -164,21 +162,8 @@ def _services(history: History, step: Step) -> Iterator[Finding]:
 def _served_ports(service: Object, state: State) -> set[int]:
     """Returns the ports of a Service that lead to a ready pod."""
     served = set()
-    for key, pod in state.all("Pod").items():
-        is_selected = covers(service["spec"].get("selector"), labels_of(pod))
-        if (
-            key.namespace != service["metadata"]["namespace"]
-            or not is_selected
-            or not is_serving(pod)
-        ):
-            continue
-
-        names = set()
-        for container in all_containers(pod["spec"]):
-            names |= {port.get("name") for port in container.get("ports") or ()}
-
-        # A number reaches every pod. A name reaches only the pods that declare it.
+    for pod in serving_pods(service, state.all("Pod").values()):
         for port in service["spec"].get("ports") or ():
-            if isinstance(port["targetPort"], int) or port["targetPort"] in names:
+            if target_port_number(port, pod["spec"]):
                 served.add(port["port"])
     return served

@@ -14,9 +14,9 @@ from pytest_k8sha.core.kubernetes.label_index import LabelIndex, SelectorIndex
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
+from pytest_k8sha.core.kubernetes.ports import protocol_of, target_of
 from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
-from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Namespace, Pod
-from pytest_k8sha.rules.workloads.pod_specs.ports import target_of
+from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -125,10 +125,9 @@ class Network:
         endpoints = []
         for pod in self.backends(service):
             for entry in entries:
-                protocol = entry.get("protocol", TCP)
-                target = target_of(entry)
-                numbers = pod.number(target, protocol) if isinstance(target, str) else {target}
-                endpoints += [Endpoint(pod, protocol, number) for number in sorted(numbers)]
+                number = pod.target_port(entry)
+                if number:
+                    endpoints.append(Endpoint(pod, protocol_of(entry), number))
         return endpoints
 
     def spec_of(self, workload: str) -> Object:

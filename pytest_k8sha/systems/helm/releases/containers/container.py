@@ -66,12 +66,3 @@ def containers_of(workload: Key, pods: list[Object]) -> list[Container]:
         for status in all_container_statuses(pod):
             containers.append(Container(workload, pod, specs[status["name"]], status))
     return containers
-
-
-def port_number(spec: Object, port: int | str) -> int | None:
-    """Returns the number of a container's port; None for a name that it does not declare."""
-    if isinstance(port, int):
-        return port
-
-    numbers = {entry.get("name"): entry["containerPort"] for entry in spec.get("ports") or ()}
-    return numbers.get(port)

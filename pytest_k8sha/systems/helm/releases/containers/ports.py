@@ -13,11 +13,12 @@ from pytest_k8sha.clusters.verbs.failures import NEVER
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.ports import port_number, tcp_ports
 from pytest_k8sha.core.text import listed
-from pytest_k8sha.systems.helm.releases.containers.container import Container, port_number
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.systems.helm.releases.containers.container import Container
     from pytest_k8sha.systems.helm.releases.pod_failures import PodFailure
 
 _LISTEN = "0A"
@@ -66,8 +67,7 @@ def _accepts(client: Client, pod: str, namespace: str, port: int) -> bool:
 
 
 def _declared(container: Container) -> set[int]:
-    entries = container.spec.get("ports") or ()
-    return {entry["containerPort"] for entry in entries if entry.get("protocol", "TCP") == "TCP"}
+    return set(tcp_ports([container.spec]))
 
 
 def wrong_port(container: Container, open_ports: set[int]) -> PodFailure | None:

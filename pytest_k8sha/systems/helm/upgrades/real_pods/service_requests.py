@@ -6,12 +6,12 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, value_at
+from pytest_k8sha.core.kubernetes.endpoints import service_selects
+from pytest_k8sha.core.kubernetes.objects import annotations_of, value_at
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
-from pytest_k8sha.core.kubernetes.selectors import covers
+from pytest_k8sha.core.kubernetes.ports import port_number, target_container, target_port_number
 from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.rules.workloads.networking.service_frontends import PATH
-from pytest_k8sha.systems.helm.releases.containers.container import port_number
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -83,19 +83,16 @@ def target_ports(service: Object) -> dict[int, int | str]:
 
 def container_behind(service: Object, port: int, pod: Object) -> Object | None:
     """Returns the container of a pod that gets the requests to a port; None if the pod gets none."""
-    is_neighbour = pod["metadata"]["namespace"] == service["metadata"]["namespace"]
-    if not is_neighbour or not covers(service["spec"].get("selector"), labels_of(pod)):
+    if not service_selects(service, pod):
         return None
 
-    target = target_ports(service)[port]
-    containers: list[Object] = [*pod["spec"]["containers"], *pod["spec"].get("initContainers", ())]
-    for container in containers:
-        for entry in container.get("ports") or ():
-            if target in {entry.get("name"), entry["containerPort"]}:
-                return container
+    entry = {"targetPort": target_ports(service)[port]}
+    if not target_port_number(entry, pod["spec"]):
+        return None
 
-    # A number reaches every pod. A name reaches only the pods that declare it.
-    return containers[0] if isinstance(target, int) else None
+    # A number also reaches a pod that does not declare it.
+    first: Object = pod["spec"]["containers"][0]
+    return target_container(entry, pod["spec"]) or first
 
 
 def _request(service: Object, port: int, target: int | str, container: Object) -> Request:
