@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from pytest_k8sha.core.kubernetes.image_names import split_image
+from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
 from pytest_k8sha.core.kubernetes.versions import minor_of
 
 
@@ -91,3 +92,8 @@ def requested(spec: Any, resource: str) -> Any:
     from pytest_k8sha.core.kubernetes import pod_resources
 
     return pod_resources.requests(spec).get(resource, Fraction(0))
+
+
+def job_pod_spec(cronjob: dict[str, Any]) -> dict[str, Any]:
+    """Returns the spec of a CronJob's pods."""
+    return pod_spec_of(cronjob)

@@ -13,6 +13,9 @@ NAMES = {
         "Scalar": "core.kubernetes.yaml_scalars:Scalar",
         "scalar": "core.kubernetes.yaml_scalars:scalar",
     },
+    "disaster_recovery.backup.databases.dump_source": {
+        "job_pod_spec": "_compat.functions:job_pod_spec"
+    },
     "disaster_recovery.backup.files": {"FOUND": "LOST_AND_FOUND"},
     "disaster_recovery.backup.helper_pod": {"Beside": "HelperPod", "made": "temporary_object"},
     "disaster_recovery.backup.manifests.restore": {"Object": "core.kubernetes.objects:Object"},
@@ -33,6 +36,9 @@ NAMES = {
     "rules.lint.for_systems.network_addons": {"release_rule": "_compat.declarations:release_rule"},
     "systems.helm.releases.containers.container": {
         "port_number": "core.kubernetes.ports:port_number"
+    },
+    "systems.helm.releases.objects": {
+        "pod_template": "core.kubernetes.pod_templates:built_in_template"
     },
     "systems.helm.upgrades.checks": {"release_check": "_compat.declarations:release_check"},
     "suites.failover.federation_trials": {"trial": "_compat.declarations:trial"},
@@ -329,6 +335,7 @@ NAMES = {
     "rules.lint.containers.container_spec": {"RULES": "_compat.lint_tables:CONTAINER_SPEC_RULES"},
     "rules.lint.containers.health_checks": {"RULES": "_compat.lint_tables:HEALTH_CHECKS_RULES"},
     "rules.lint.containers.kubectl": {"RULES": "_compat.lint_tables:KUBECTL_RULES"},
+    "rules.lint.containers.pods": {"TEMPLATES": "core.kubernetes.pod_templates:TEMPLATE_PATHS"},
     "rules.lint.containers.scripts": {"RULES": "_compat.lint_tables:SCRIPTS_RULES"},
     "rules.lint.containers.servers": {"RULES": "_compat.lint_tables:SERVERS_RULES"},
     "systems.linkerd.lint_rules": {"ANNOTATED": "systems.linkerd.policy_rules:ANNOTATED"},

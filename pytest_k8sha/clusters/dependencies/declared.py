@@ -44,6 +44,7 @@ from pytest_k8sha.core.kubernetes.label_index import SelectorIndex
 from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
+from pytest_k8sha.core.kubernetes.pod_templates import template_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import plural_of
 
@@ -61,13 +62,7 @@ _MAX_ANNOTATION = 200_000  # all annotations of an object may have 256 KiB
 # The limit in bytes for a decompressed annotation, which may be a decompression bomb.
 _MAX_UNPACKED = 2**25
 # The path of the pod template in each kind of workload.
-_TEMPLATES = {
-    "Deployment": "spec.template",
-    "StatefulSet": "spec.template",
-    "DaemonSet": "spec.template",
-    "Job": "spec.template",
-    "CronJob": "spec.jobTemplate.spec.template",
-}
+_WORKLOADS = {"Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob"}
 # The kinds to list, by API version. ReplicaSets only link pods to their Deployments.
 _KINDS = {
     "apps/v1": ("Deployment", "StatefulSet", "DaemonSet", "ReplicaSet"),
@@ -397,8 +392,8 @@ def pods_by_workload(objects: Sequence[Object]) -> dict[str, list[Object]]:
             parent = owner_or_self(str(ObjectRef.of(obj)), owner_of(obj))
             workload = owner_or_self(parent, owners.get(parent))
             pods.append((workload, obj))
-        elif obj["kind"] in _TEMPLATES:
-            template = value_at(obj, _TEMPLATES[obj["kind"]])
+        elif obj["kind"] in _WORKLOADS:
+            template = template_of(obj)
             if template and not _is_owned_or_complete_job(obj):
                 templates.append((str(ObjectRef.of(obj)), template))
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, labels_of
+from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of, template_of
 from pytest_k8sha.core.kubernetes.selectors import required_labels
 from pytest_k8sha.rules.lint import kinds
 from pytest_k8sha.rules.lint.engine import structure
@@ -262,16 +263,8 @@ def _is_valid(manifest: Manifest) -> bool:
 
 def _template(obj: Object) -> Object:
     """Returns the pod template of an object of any kind, such as a Job or a CronJob; empty without one."""
-    spec = obj.get("spec")
-    spec = spec if isinstance(spec, dict) else {}
-    job = spec.get("jobTemplate")
-    if isinstance(job, dict):
-        spec = job.get("spec") or {}
-
-    template = spec.get("template")
-    if not isinstance(template, dict) or not isinstance(template.get("spec"), dict):
-        return {}
-    return template if template["spec"].get("containers") else {}
+    has_template = obj.get("kind") != "Pod" and pod_spec_of(obj).get("containers")
+    return template_of(obj) if has_template else {}
 
 
 def _pod(obj: Object, template: Object) -> Object:

@@ -15,6 +15,7 @@ from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.kubernetes.conditions import finished_condition
 from pytest_k8sha.core.kubernetes.objects import labels_of
+from pytest_k8sha.core.kubernetes.pod_templates import template_of
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.reason_code import MissingPrerequisite, ReasonCode
 from pytest_k8sha.core.wait import eventually
@@ -156,9 +157,7 @@ def _newest_stored_dump(cluster: Cluster, plan: ApplicationPlan) -> Latest:
     """Returns the newest dump in the application's own claim, which is mounted read-only. Raises `Inconclusive` if
     there is none and the job has not succeeded yet."""
     job = cluster.resource("batch/v1", "CronJob").get(plan.cronjob, plan.namespace)
-    reader = helper_pod.manifest(
-        job["spec"]["jobTemplate"]["spec"]["template"], {DUMPS: plan.claim}, container=""
-    )
+    reader = helper_pod.manifest(template_of(job), {DUMPS: plan.claim}, container="")
     with helper_pod.running(cluster, reader, plan.namespace) as pod:
         latest = DumpFiles(pod, plan).latest()
 

@@ -8,8 +8,10 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding, Subject
-from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of, template_of
 from pytest_k8sha.core.kubernetes.rollouts import is_manual
+from pytest_k8sha.core.kubernetes.storage import claim_template_names
 from pytest_k8sha.rules.workloads.cluster_nodes.new_nodes import NewNodes
 from pytest_k8sha.rules.workloads.pod_specs.pod_references import (
     CLUSTER_SCOPED,
@@ -193,8 +195,7 @@ def _kubelet_rejections(key: Key, state: State) -> set[Finding]:
 
     The copy has no kubelets, so every scheduled pod becomes ready there.
     """
-    spec = value_at(state.objects.get(key), "spec")
-    template = value_at(spec, "template") or value_at(spec, "jobTemplate.spec.template")
+    template = template_of({"spec": value_at(state.objects.get(key), "spec")})
     if not value_at(template, "spec.containers"):
         return set()
 
@@ -306,11 +307,10 @@ def _next_specs(state: State, changed: Collection[Key]) -> dict[str, tuple[str, 
         if key.kind in {"ReplicaSet", "Job"} and key not in changed:
             continue
 
-        spec = value_at(obj, "spec.template.spec")
-        spec = spec or value_at(obj, "spec.jobTemplate.spec.template.spec")
+        spec = pod_spec_of(obj)
         if spec:
             # A claim template replaces the volume of the same name.
-            claims = set(map(name_of, value_at(obj, "spec.volumeClaimTemplates") or ()))
+            claims = claim_template_names(obj["spec"])
             volumes = [v for v in spec.get("volumes") or () if v["name"] not in claims]
             specs[Subject(key)] = (key.namespace, {**spec, "volumes": volumes})
     return specs

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
 from pytest_k8sha.whatif.upgrade.plan import STORAGE, WORKLOADS, Upgrade
 
 if TYPE_CHECKING:
@@ -26,7 +27,6 @@ _REMOVED = {
 """The first minor version without each type, from ``pkg/api/pod/warnings.go`` of Kubernetes. A feature gate can enable
 gitRepo until 1.35."""
 _PROVISIONERS = {f"kubernetes.io/{name.lower()}": name for name in _REMOVED}
-_POD_SPECS = ("spec", "spec.template.spec", "spec.jobTemplate.spec.template.spec")
 
 
 def removed(upgrade: Upgrade) -> Iterator[Finding]:
@@ -59,8 +59,8 @@ def _types(obj: Object) -> set[str]:
         return {_PROVISIONERS.get(obj.get("provisioner", ""), "")}
 
     types: set[str] = set()
-    for path in _POD_SPECS:
-        volumes = value_at(obj, f"{path}.volumes")
+    for spec in (obj.get("spec"), pod_spec_of(obj)):
+        volumes = value_at(spec, "volumes")
         if not isinstance(volumes, list):  # a custom resource may have anything there
             continue
 

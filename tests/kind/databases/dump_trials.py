@@ -20,9 +20,9 @@ from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.conditions import finished_condition
 from pytest_k8sha.core.kubernetes.objects import Object
+from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.backup.databases.dump_source import job_pod_spec
 from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
 from pytest_k8sha.disaster_recovery.databases.named import NamedDatabase
 from pytest_k8sha.rules.judge import Judge
@@ -71,7 +71,7 @@ class DumpTrials:
         cronjob["metadata"] = {"name": f"backup-{name}", "namespace": self.namespace}
         cronjob["spec"]["schedule"] = f"15 {(clock.wall().hour + 12) % 24} * * *"
         cronjob.pop("status", None)
-        spec = job_pod_spec(cronjob)
+        spec = pod_spec_of(cronjob)
         container, volume = (
             spec["containers"][0],
             next(v for v in spec["volumes"] if "persistentVolumeClaim" in v),

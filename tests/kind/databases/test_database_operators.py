@@ -16,9 +16,9 @@ import pytest
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
 from pytest_k8sha.core.registry import System
 from pytest_k8sha.core.wait import eventually, parallel_map
-from pytest_k8sha.disaster_recovery.backup.databases.dump_source import job_pod_spec
 from pytest_k8sha.disaster_recovery.databases import operators
 from pytest_k8sha.disaster_recovery.databases.endpoints import endpoints_of
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
@@ -229,7 +229,7 @@ class TestRemedies:
             what="the CronJob exists",
             timeout=120,
         )
-        spec = job_pod_spec(cronjob)
+        spec = pod_spec_of(cronjob)
         spec["volumes"] = [{"name": "dumps", "persistentVolumeClaim": {"claimName": "dumps"}}]
         spec["containers"][0]["volumeMounts"] = [{"name": "dumps", "mountPath": "/dumps"}]
         jobs = dump_trials.DumpTrials(trials.cluster, ZALANDO.namespace)

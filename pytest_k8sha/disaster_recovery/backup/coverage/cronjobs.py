@@ -10,6 +10,7 @@ from pytest_k8sha.clusters.dependencies.declared import declared_map
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
 from pytest_k8sha.disaster_recovery.backup.coverage.claims import Content, claim_volumes
 from pytest_k8sha.disaster_recovery.backup.coverage.recency import Recency, recency
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import BackupTool, Coverage, State
@@ -48,7 +49,7 @@ def _coverage(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Cove
         name = f"CronJob {namespace}/{name_of(cronjob)}"
         neighbours = by_namespace.get(namespace, [])
 
-        mounted_names = claim_volumes(_pod_spec(cronjob))
+        mounted_names = claim_volumes(pod_spec_of(cronjob))
         mounted = [claim for claim in neighbours if claim.name in mounted_names]
         called = []
         for target in targets.get(name, []):
@@ -114,16 +115,12 @@ def _makes_backups(cronjob: Object) -> bool:
     if DELETES.search(name) or RESTORES.search(name):
         return False
 
-    containers = _pod_spec(cronjob).get("containers") or []
+    containers = pod_spec_of(cronjob).get("containers") or []
     return bool(NAMED.search(name)) or any(map(is_backup_container, containers))
 
 
 def is_backup_container(container: Object) -> bool:
     return bool(BACKUP_PROGRAM.search(f"{container.get('name')} {program_of(container)}"))
-
-
-def _pod_spec(cronjob: Object) -> Object:
-    return value_at(cronjob, "spec.jobTemplate.spec.template.spec") or {}
 
 
 CRONJOBS = BackupTool("CronJobs", _coverage)

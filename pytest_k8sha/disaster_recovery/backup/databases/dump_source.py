@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
 from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpRestore
 from pytest_k8sha.disaster_recovery.databases import operators
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
@@ -35,7 +36,7 @@ def candidates(
 def choose(databases: Sequence[DumpRestore], plan: ApplicationPlan, cronjob: Object) -> DumpRestore:
     """Returns the only database, or the only one of the product that the job's containers mention. Raises
     `Inconclusive` if that does not decide."""
-    spec = job_pod_spec(cronjob)
+    spec = pod_spec_of(cronjob)
     containers = [*spec["containers"], *(spec.get("initContainers") or [])]
     text = json.dumps(
         [[container.get(key) for key in ("image", "command", "args")] for container in containers]
@@ -50,11 +51,6 @@ def choose(databases: Sequence[DumpRestore], plan: ApplicationPlan, cronjob: Obj
     names = ", ".join(map(_full_name, databases)) or "none"
     problem = f"one {operators.engines()} is expected in {plan.namespace}; found: {names}"
     raise Inconclusive(problem, remedy="name it as `system` of the application in the restore plan")
-
-
-def job_pod_spec(cronjob: Object) -> Object:
-    spec: Object = cronjob["spec"]["jobTemplate"]["spec"]["template"]["spec"]
-    return spec
 
 
 def _full_name(database: DumpRestore) -> str:

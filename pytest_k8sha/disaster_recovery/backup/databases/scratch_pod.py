@@ -14,6 +14,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_status import container_statuses
+from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.disaster_recovery.backup.databases import scratch_manifest
 from pytest_k8sha.disaster_recovery.backup.databases.dump_files import DUMPS
@@ -22,7 +23,6 @@ from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import (
     UNSUPPORTED,
     read_script,
 )
-from pytest_k8sha.disaster_recovery.backup.databases.dump_source import job_pod_spec
 from pytest_k8sha.disaster_recovery.backup.databases.dump_stores import Dump, DumpBucket, StoredFile
 from pytest_k8sha.disaster_recovery.backup.databases.scratch_manifest import FILES, SERVER, claim_of
 from pytest_k8sha.disaster_recovery.backup.helper_pod import HOME, temporary_object
@@ -312,7 +312,7 @@ def running(
     )
     user = _server_user(member, programs)
     job = (
-        job_pod_spec(cluster.resource("batch/v1", "CronJob").get(plan.cronjob, namespace))
+        pod_spec_of(cluster.resource("batch/v1", "CronJob").get(plan.cronjob, namespace))
         if claim
         else None
     )

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.pod_templates import template_of
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.disaster_recovery.backup.outcome import state
 
@@ -35,6 +36,6 @@ def _cluster_scoped_dependencies(key: Key, obj: Object) -> Iterator[Key]:
         yield state.volume_key(obj)
         yield state.class_key(obj)
     elif key.qualified in state.WORKLOADS:
-        pod = state.template_of(obj)
+        pod = template_of(obj)
         yield Key("scheduling.k8s.io", "PriorityClass", "", value_at(pod, "spec.priorityClassName"))
         yield Key("node.k8s.io", "RuntimeClass", "", value_at(pod, "spec.runtimeClassName"))

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.dependencies.routes import GATEWAY_API, ROUTE_KINDS, ingress_references
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.disaster_recovery.backup.outcome.state import CLAIM
 from pytest_k8sha.rules.workloads.pod_specs.pod_references import Reference, references
@@ -49,7 +50,7 @@ def _cron_job(key: Key, spec: Object, target: RestoreTarget) -> Finding:
     if spec.get("suspend"):
         return Finding.skipped(key, "it is suspended")
 
-    pod_spec = value_at(spec, "jobTemplate.spec.template.spec") or {}
+    pod_spec = pod_spec_of({"spec": spec})
     needed = [each for each in references(pod_spec) if each.kind in _POD_DEPENDENCIES]
     # A controller creates this account, but may not have done so yet.
     needed = [each for each in needed if each != Reference("ServiceAccount", "default")]

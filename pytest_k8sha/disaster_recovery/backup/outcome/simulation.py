@@ -19,6 +19,7 @@ from pytest_k8sha.core.kubernetes import pod_resources
 from pytest_k8sha.core.kubernetes.conditions import condition
 from pytest_k8sha.core.kubernetes.node_affinity import NODE_NAME
 from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
+from pytest_k8sha.core.kubernetes.pod_templates import template_of
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
@@ -28,7 +29,6 @@ from pytest_k8sha.disaster_recovery.backup.outcome.state import (
     VOLUME,
     WORKLOADS,
     RestoredState,
-    template_of,
     volume_key,
 )
 

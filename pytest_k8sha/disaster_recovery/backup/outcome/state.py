@@ -136,10 +136,3 @@ def volume_key(claim: Object) -> Key:
 def class_key(obj: Object) -> Key:
     """Identifies the StorageClass of a claim or a volume."""
     return Key("storage.k8s.io", "StorageClass", "", value_at(obj, "spec.storageClassName") or "")
-
-
-def template_of(workload: Object) -> Object:
-    """Returns the pod template of a workload. For a pod, that is itself."""
-    if workload["kind"] == "Pod":
-        return workload
-    return value_at(workload, "spec.template") or {}

@@ -11,6 +11,7 @@ from pytest_k8sha.core.kubernetes.conditions import condition, is_condition_true
 from pytest_k8sha.core.kubernetes.endpoints import ready_endpoints, service_selects, slices_of
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_status import waiting_reason
+from pytest_k8sha.core.kubernetes.pod_templates import template_of
 from pytest_k8sha.core.kubernetes.ports import target_of, target_port_number
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.safety.free_text import redact_text
@@ -22,7 +23,6 @@ from pytest_k8sha.disaster_recovery.backup.outcome.state import (
     WORKLOADS,
     RestoredState,
     class_key,
-    template_of,
     volume_key,
 )
 from pytest_k8sha.rules.workloads.pod_specs.pod_references import references

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.kubernetes.flags import command_line
 from pytest_k8sha.core.kubernetes.image_names import split_image
 from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
+from pytest_k8sha.core.kubernetes.pod_templates import TEMPLATE_PATHS
 from pytest_k8sha.rules.lint.containers import shell
 from pytest_k8sha.rules.lint.containers.shell import SHELLS
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
@@ -20,16 +21,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.lint.containers.shell import Command
 
-TEMPLATES = {
-    ("", "Pod"): (),
-    **{
-        ("apps", kind): ("spec", "template")
-        for kind in ("Deployment", "StatefulSet", "DaemonSet", "ReplicaSet")
-    },
-    ("batch", "Job"): ("spec", "template"),
-    ("batch", "CronJob"): ("spec", "jobTemplate", "spec", "template"),
-}
-"""The path of the pod template, by API group and kind."""
 
 PROBES = ("startupProbe", "livenessProbe", "readinessProbe")
 NEWEST = 9999
@@ -85,7 +76,7 @@ class Scope:
         """The pod template of each object that has one."""
         return [
             Pod(FieldPath(obj, path), self)
-            for key, path in TEMPLATES.items()
+            for key, path in TEMPLATE_PATHS.items()
             for obj in self.objects(*key)
         ]
 

@@ -10,14 +10,8 @@ from collections.abc import Collection, Iterator, Sequence
 from functools import lru_cache
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.lint.containers.pods import (
-    PROBES,
-    REFERENCE,
-    TEMPLATES,
-    Container,
-    Pod,
-    Script,
-)
+from pytest_k8sha.core.kubernetes.pod_templates import TEMPLATE_PATHS
+from pytest_k8sha.rules.lint.containers.pods import PROBES, REFERENCE, Container, Pod, Script
 from pytest_k8sha.rules.lint.containers.shell import SHELLS
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule, Severity
@@ -72,7 +66,7 @@ _SECRET = re.compile(r"(?:PASSWORD|PASSWD|PASS|_PWD|SECRET|SECRET_(?:ACCESS_)?KE
 _FOR_EQUAL_OPERANDS = dict.fromkeys(["=", "==", "-eq", "-ge", "-le"], True)
 _FOR_EQUAL_OPERANDS |= dict.fromkeys(["!=", "-ne", "-gt", "-lt"], False)
 """The result of each comparison of ``test`` if its operands are equal."""
-_WITH_SCRIPTS = {*TEMPLATES, ("", "ConfigMap")}
+_WITH_SCRIPTS = {*TEMPLATE_PATHS, ("", "ConfigMap")}
 _SCRIPT_HOLDERS = (
     "{data,spec{,.template.spec,.jobTemplate.spec.template.spec}.{containers,initContainers}[]}"
 )

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import cron
 from pytest_k8sha.core import durations
-from pytest_k8sha.rules.lint.containers.pods import TEMPLATES
+from pytest_k8sha.core.kubernetes.pod_templates import TEMPLATE_PATHS
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule, Severity
 from pytest_k8sha.rules.lint.relations.paths import Field, find
@@ -156,7 +156,7 @@ def _roots_by_kind(applied: ManifestSet) -> dict[Kind, list[tuple[Manifest, Fiel
         root = Field(manifest.data, FieldPath(manifest.data))
         roots[kind].append((manifest, root))
 
-        path = TEMPLATES.get(kind)
+        path = TEMPLATE_PATHS.get(kind)
         if path:
             roots["", "Pod"] += [(manifest, template) for template in find(root, ".".join(path))]
     return roots

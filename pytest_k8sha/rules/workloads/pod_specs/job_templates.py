@@ -9,13 +9,14 @@ from pytest_k8sha.core.kubernetes.conditions import finished_condition
 from pytest_k8sha.core.kubernetes.label_index import LabelIndex
 from pytest_k8sha.core.kubernetes.objects import annotations_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.pod_templates import template_of
 from pytest_k8sha.rules.workloads.workload import Workload
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.workloads.model import Inventory
 
-_TEMPLATES = {"CronJob": "spec.jobTemplate.spec.template", "Job": "spec.template"}
+_KINDS = ("CronJob", "Job")
 
 
 def job_templates(inventory: Inventory, namespace: str) -> LabelIndex[Workload]:
@@ -25,15 +26,15 @@ def job_templates(inventory: Inventory, namespace: str) -> LabelIndex[Workload]:
 
 def can_list_jobs(inventory: Inventory) -> bool:
     """Whether `job_templates` sees all Jobs and CronJobs."""
-    lists = [inventory.indexes.objects_by_name("batch", kind, "") for kind in _TEMPLATES]
+    lists = [inventory.indexes.objects_by_name("batch", kind, "") for kind in _KINDS]
     return None not in lists
 
 
 def _jobs(inventory: Inventory, namespace: str) -> Iterator[Workload]:
-    for kind, path in _TEMPLATES.items():
+    for kind in _KINDS:
         by_name = inventory.indexes.objects_by_name("batch", kind, namespace) or {}
         for _, obj in sorted(by_name.items()):
-            template = value_at(obj, path)
+            template = template_of(obj)
             if template and _will_run(obj):
                 yield Workload(obj, template)
 

@@ -14,6 +14,8 @@ from pytest_k8sha.core.kubernetes import limit_ranges
 from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
+from pytest_k8sha.core.kubernetes.pod_templates import template_of
+from pytest_k8sha.core.kubernetes.storage import claim_template_names
 from pytest_k8sha.rules.workloads import remedies
 from pytest_k8sha.rules.workloads.objects import newest
 from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names
@@ -87,10 +89,7 @@ class NextPod:
     @property
     def claim_templates(self) -> list[str]:
         """The names of the ``volumeClaimTemplates``."""
-        return [
-            claim["metadata"]["name"]
-            for claim in self.workload.spec.get("volumeClaimTemplates") or ()
-        ]
+        return claim_template_names(self.workload.spec)
 
     def claims_of(self, pod: Object) -> list[str]:
         """The claims that the replacement of one of the `distinct_pods` would mount."""
@@ -183,12 +182,7 @@ def _batch_workloads(jobs: list[Object], cron_jobs: list[Object]) -> Iterator[Wo
 def _next_pod(
     inventory: Inventory, workload: Workload, owners: Mapping[object, Object]
 ) -> NextPod | Finding:
-    spec = workload.obj.get("spec")
-    template = (
-        workload.template
-        or value_at(spec, "jobTemplate.spec.template")
-        or value_at(spec, "template")
-    )
+    template = workload.template or template_of({"spec": workload.obj.get("spec")})
     if not value_at(template, "spec.containers"):
         return Finding.skipped(workload, "its pod template is not known")
 

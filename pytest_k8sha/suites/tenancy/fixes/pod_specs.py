@@ -9,6 +9,7 @@ from pytest_k8sha.core.kubernetes.conditions import finished_condition
 from pytest_k8sha.core.kubernetes.objects import Object, name_of
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
+from pytest_k8sha.core.kubernetes.pod_templates import template_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -36,8 +37,7 @@ def _read(cluster: Cluster, namespace: str) -> Templates | None:
             for kind in kinds:
                 objects = cluster.snapshot.current(api_version, kind, namespace)
                 for obj in filter(_creates_pods, objects):
-                    spec = obj["spec"]["jobTemplate"]["spec"] if kind == "CronJob" else obj["spec"]
-                    templates[f"{kind} {name_of(obj)}"] = spec["template"]
+                    templates[f"{kind} {name_of(obj)}"] = template_of(obj)
         pods = cluster.snapshot.current("v1", "Pod", namespace)
     except K8shaError:
         return None

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
 from pytest_k8sha.core.safety.free_text import HARMLESS
 from pytest_k8sha.core.safety.redact import MASK, MIN_SECRET
 from pytest_k8sha.core.safety.secret_masks import LONGEST, Masks
@@ -86,8 +87,8 @@ class ValueMask:
 
     def learn_object(self, kind: str, body: Any) -> None:
         """Learns the secrets in an object, or in a patch for one."""
-        paths = {"Pod": "spec", "CronJob": "spec.jobTemplate.spec.template.spec"}
-        pod_spec = value_at(body, paths.get(kind, "spec.template.spec"))
+        # A patch does not name its kind.
+        pod_spec = pod_spec_of({"kind": kind, "spec": value_at(body, "spec")})
         # The API server has not validated the object, so any field may have the wrong type.
         with self._lock, suppress(AttributeError, KeyError, TypeError):
             if kind == "Secret":

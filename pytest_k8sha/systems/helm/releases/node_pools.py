@@ -12,14 +12,15 @@ from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes import node_affinity
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
+from pytest_k8sha.core.kubernetes.pod_templates import built_in_template
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.model import Impact, nonce
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.systems.helm.releases.objects import ReleaseObjects, pod_template
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.systems.helm.releases.objects import ReleaseObjects
     from pytest_k8sha.systems.helm.releases.writes import Write
     from pytest_k8sha.whatif.change.manifests import Key
 
@@ -44,7 +45,7 @@ class NodePools:
         if self._cluster.state.provider != "local" or self._cluster.guard.ceiling < Impact.DISRUPT:
             return
 
-        spec = pod_template(write.answer).get("spec") or {}
+        spec = built_in_template(write.answer).get("spec") or {}
         requirements = node_affinity.describe(spec)
         if not requirements:
             return

@@ -13,9 +13,9 @@ from pytest_k8sha.core.kubernetes.objects import (
     annotations_of,
     labels_of,
     name_of,
-    value_at,
 )
 from pytest_k8sha.core.kubernetes.owners import deployment_of, owner_of
+from pytest_k8sha.core.kubernetes.pod_templates import built_in_template
 from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.core.wait import await_no_problem
@@ -40,15 +40,6 @@ def hook_events(obj: Object) -> set[str]:
     """Returns the events at which Helm creates an object, such as ``pre-upgrade``; empty if it is not a hook."""
     events = annotations_of(obj).get("helm.sh/hook") or ""
     return {event.strip() for event in events.split(",") if event}
-
-
-def pod_template(obj: Object) -> Object:
-    """Returns the pod template of a workload, a Job or a CronJob, or a pod itself; empty for other objects."""
-    if obj.get("kind") == "Pod":
-        return obj
-    if obj.get("apiVersion") not in {"apps/v1", "batch/v1"}:
-        return {}
-    return value_at(obj, "spec.template") or value_at(obj, "spec.jobTemplate.spec.template") or {}
 
 
 def pods_of(workload: Object, pods: Iterable[Object]) -> list[Object]:
@@ -87,7 +78,7 @@ class State:
     def workloads(self, *further_kinds: str) -> dict[Key, Object]:
         """Returns the release's workloads, without custom resources whose kinds have the same names."""
         candidates = self.of_release(*WORKLOADS, *further_kinds)
-        return {key: obj for key, obj in candidates.items() if pod_template(obj)}
+        return {key: obj for key, obj in candidates.items() if built_in_template(obj)}
 
 
 class ReleaseObjects:

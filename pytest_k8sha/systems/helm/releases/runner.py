@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.api_proxy import ApiProxy
 from pytest_k8sha.core import clock, commands
 from pytest_k8sha.core.errors import ProgramFailed
+from pytest_k8sha.core.kubernetes.pod_templates import built_in_template
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.rules.workloads.pod_specs.pod_references import Reference, references
@@ -20,7 +21,7 @@ from pytest_k8sha.systems.helm.releases.downloads import (
     helm_version as helm_version,
 )
 from pytest_k8sha.systems.helm.releases.monitor import Monitor
-from pytest_k8sha.systems.helm.releases.objects import ReleaseObjects, hook_events, pod_template
+from pytest_k8sha.systems.helm.releases.objects import ReleaseObjects, hook_events
 from pytest_k8sha.systems.helm.releases.writes import Write, WriteRecorder
 
 if TYPE_CHECKING:
@@ -232,7 +233,7 @@ class ReleaseRunner:
         if not self.is_simulated:
             return
 
-        for reference in references(pod_template(write.answer)["spec"]):
+        for reference in references(built_in_template(write.answer)["spec"]):
             if reference.kind in {"Secret", "ConfigMap"}:
                 resource = self.cluster.resource("v1", reference.kind)
                 if reference.problem(resource.find(reference.name, write.key.namespace)):

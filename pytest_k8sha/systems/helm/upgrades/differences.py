@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.systems.helm.releases.objects import pod_template
+from pytest_k8sha.core.kubernetes.pod_templates import built_in_template
 from pytest_k8sha.whatif.change import fields
 
 if TYPE_CHECKING:
@@ -49,7 +49,7 @@ def changed_templates(step: Step) -> dict[Key, list[str]]:
     changed = {}
     for key, new in step.after.workloads().items():
         old = step.before.objects.get(key)
-        if old and pod_template(old) != pod_template(new):
-            only_template = {**old, "spec": {**old["spec"], "template": pod_template(new)}}
+        if old and built_in_template(old) != built_in_template(new):
+            only_template = {**old, "spec": {**old["spec"], "template": built_in_template(new)}}
             changed[key] = fields.changed(old, only_template)
     return changed

@@ -9,12 +9,13 @@ from posixpath import join, normpath, relpath
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.pod_templates import built_in_template
 from pytest_k8sha.rules.lint.containers.pods import Container, Mount, Pod, Scope
 from pytest_k8sha.rules.lint.for_systems.system_rules import server_of
 from pytest_k8sha.rules.workloads.pod_specs.pod_references import references
 from pytest_k8sha.rules.workloads.state import data_volumes
 from pytest_k8sha.rules.workloads.workload import Workload
-from pytest_k8sha.systems.helm.releases.objects import CLAIM, State, pod_template
+from pytest_k8sha.systems.helm.releases.objects import CLAIM, State
 from pytest_k8sha.systems.helm.upgrades import differences, pods
 from pytest_k8sha.whatif.change.manifests import Key
 
@@ -228,7 +229,7 @@ def _mounts_with(container: Container, data: _Location) -> list[Mount]:
 
 
 def _needed_by(obj: Object) -> set[Key]:
-    spec = pod_template(obj).get("spec") or {}
+    spec = built_in_template(obj).get("spec") or {}
     return {pods.key_of(reference, Key.of(obj).namespace) for reference in references(spec)}
 
 

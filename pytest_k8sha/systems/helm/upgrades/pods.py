@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
 from pytest_k8sha.core.kubernetes.endpoints import serving_pods
+from pytest_k8sha.core.kubernetes.pod_templates import built_in_template
 from pytest_k8sha.core.kubernetes.ports import target_port_number
 from pytest_k8sha.rules.workloads.pod_specs.pod_references import (
     CLUSTER_SCOPED,
     Reference,
     references,
 )
-from pytest_k8sha.systems.helm.releases.objects import State, pod_template
 from pytest_k8sha.systems.helm.upgrades import permissions
 from pytest_k8sha.systems.helm.upgrades.steps import Step, StepName
 from pytest_k8sha.whatif.change.manifests import Key
@@ -21,6 +21,7 @@ from pytest_k8sha.whatif.change.manifests import Key
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.systems.helm.releases.objects import State
     from pytest_k8sha.systems.helm.releases.pod_failures import PodFailure
     from pytest_k8sha.systems.helm.upgrades.history import History
 
@@ -43,7 +44,7 @@ def key_of(reference: Reference, namespace: str) -> Key:
 def required_objects(state: State) -> Iterator[tuple[Key, Reference]]:
     """Yields each workload and CronJob of the release with each object that its next pod needs."""
     for key, workload in state.workloads("CronJob").items():
-        for reference in references(pod_template(workload)["spec"]):
+        for reference in references(built_in_template(workload)["spec"]):
             yield key, reference
 
 

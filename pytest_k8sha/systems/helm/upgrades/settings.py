@@ -8,8 +8,9 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.objects import annotations_of, value_at
+from pytest_k8sha.core.kubernetes.pod_templates import built_in_template
 from pytest_k8sha.core.text import listed
-from pytest_k8sha.systems.helm.releases.objects import State, pod_template, pods_of
+from pytest_k8sha.systems.helm.releases.objects import State, pods_of
 from pytest_k8sha.systems.helm.upgrades import differences
 from pytest_k8sha.systems.helm.upgrades.steps import Step, StepName
 
@@ -64,7 +65,7 @@ def _not_restarted(step: Step) -> dict[Key, Object]:
 def _judge(
     history: History, key: Key, workload: Object, source: Key, changed: set[str]
 ) -> Iterator[Finding]:
-    template = pod_template(workload)
+    template = built_in_template(workload)
     uses = [use for use in _uses(template["spec"], source, changed) if use.names]
     if not uses:
         return

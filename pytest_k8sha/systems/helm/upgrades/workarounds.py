@@ -5,15 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.pod_templates import built_in_template
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.core.wait import await_no_problem
-from pytest_k8sha.systems.helm.releases.objects import (
-    CLAIM,
-    DEFINITION,
-    State,
-    pod_template,
-    pods_of,
-)
+from pytest_k8sha.systems.helm.releases.objects import CLAIM, DEFINITION, State, pods_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.systems.helm.releases.runner import ReleaseRunner
@@ -45,7 +40,7 @@ def delete(runner: ReleaseRunner, state: State, key: Key) -> None:
     obj = state.objects[key]
     uid = obj["metadata"]["uid"]
     owned = [claim for claim in state.all(CLAIM).values() if owner_of(claim).get("uid") == uid]
-    if pod_template(obj):
+    if built_in_template(obj):
         owned += pods_of(obj, state.all("Pod").values())
     uids = {uid, *(item["metadata"]["uid"] for item in owned)}
 
