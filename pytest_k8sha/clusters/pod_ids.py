@@ -9,6 +9,8 @@ from __future__ import annotations
 import copy
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.kubernetes.containers import all_containers
+
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
 
@@ -21,7 +23,7 @@ def admissible(pod_spec: dict[str, Any], *clusters: Cluster) -> dict[str, Any]:
         return pod_spec
 
     pod_spec = copy.deepcopy(pod_spec)
-    for owner in (pod_spec, *pod_spec.get("initContainers", ()), *pod_spec["containers"]):
+    for owner in (pod_spec, *all_containers(pod_spec)):
         for key in _IDS:
             owner.get("securityContext", {}).pop(key, None)
     return pod_spec

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.dependencies.addresses import is_secret
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.flags import command_line
 
 if TYPE_CHECKING:
@@ -35,7 +36,7 @@ def config_map_names(pod: Object) -> Iterator[str]:
     for volume in pod.get("volumes") or ():
         references += _config_map_sources(volume)
 
-    for container in _containers(pod):
+    for container in all_containers(pod):
         for source in container.get("envFrom") or ():
             references.append(source.get("configMapRef"))
         for entry in container.get("env") or ():
@@ -50,7 +51,7 @@ def settings(pod: Object, namespace: str, config_maps: ConfigMaps) -> Iterator[_
     volumes = {
         volume.get("name"): _config_map_sources(volume) for volume in pod.get("volumes") or ()
     }
-    for container in _containers(pod):
+    for container in all_containers(pod):
         environment = _environment(container, namespace, config_maps)
         for name in environment:
             yield "environment", name, name, _value_with_port(name, environment)
@@ -69,7 +70,7 @@ def settings(pod: Object, namespace: str, config_maps: ConfigMaps) -> Iterator[_
 def disabled_prefixes(pod: Object, namespace: str, config_maps: ConfigMaps) -> tuple[str, ...]:
     """Returns how the names of the variables begin whose feature is turned off, as by ``SEARCH_ENABLED=false``."""
     prefixes = []
-    for container in _containers(pod):
+    for container in all_containers(pod):
         for name, value in _environment(container, namespace, config_maps).items():
             if name.endswith("_ENABLED") and value.lower() in {"false", "no", "0"}:
                 prefixes.append(name.removesuffix("ENABLED"))
@@ -117,10 +118,6 @@ def _mounted_settings(
         is_file = "." in key or "\n" in text.strip()
         name = "" if is_file else key
         yield "configmap", f"{source['name']}/{key}", name, _expanded(text, environment)
-
-
-def _containers(pod: Object) -> list[Object]:
-    return [*(pod.get("initContainers") or ()), *(pod.get("containers") or ())]
 
 
 def _config_map_sources(volume: Object) -> list[Object]:

@@ -12,6 +12,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from pytest_k8sha.core.add_ons import IgnoredMetadata
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, labels_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
@@ -329,11 +330,9 @@ def _pod(spec: Object) -> None:
     spec["volumes"] = [
         volume for volume in spec.get("volumes") or [] if volume["name"] not in tokens
     ]
-    for group in ("containers", "initContainers"):
-        for container in spec.get(group) or []:
-            container["volumeMounts"] = [
-                m for m in container.get("volumeMounts") or [] if m["name"] not in tokens
-            ]
+    for container in all_containers(spec):
+        mounts = container.get("volumeMounts") or []
+        container["volumeMounts"] = [mount for mount in mounts if mount["name"] not in tokens]
 
 
 def _drop(meta: Object, key: str, names: tuple[str, ...]) -> None:

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.image_names import split_image
 from pytest_k8sha.core.kubernetes.objects import annotations_of, is_being_deleted
 from pytest_k8sha.core.kubernetes.owners import owner_references
@@ -94,10 +95,7 @@ def _of_pod(pod: Object, neighbours: list[Object], events: list[Object]) -> Iter
         reason = status.get("reason", "Failed")
         yield Failure(_name(pod), reason, status.get("message", ""), remedy="", timeout=0.0)
 
-    specs = {}
-    for key in ("initContainers", "containers"):
-        for spec in pod["spec"].get(key) or []:
-            specs[spec["name"]] = spec
+    specs = {spec["name"]: spec for spec in all_containers(pod["spec"])}
 
     for container in all_container_statuses(pod):
         spec = specs.get(container["name"], {})

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.containers import native_sidecars
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
 
 PULL_ERRORS = frozenset(
@@ -48,8 +49,7 @@ def all_container_statuses(pod: Mapping[str, Any]) -> list[dict[str, Any]]:
 
 def long_running_statuses(pod: Mapping[str, Any]) -> list[dict[str, Any]]:
     """Returns the statuses of a pod's containers and native sidecars."""
-    init_containers = value_at(pod, "spec.initContainers") or []
-    sidecars = {c["name"] for c in init_containers if c.get("restartPolicy") == "Always"}
+    sidecars = {container["name"] for container in native_sidecars(pod.get("spec") or {})}
     init_statuses = value_at(pod, "status.initContainerStatuses") or []
     return [*container_statuses(pod), *(s for s in init_statuses if s["name"] in sidecars)]
 

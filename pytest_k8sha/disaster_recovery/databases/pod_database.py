@@ -13,6 +13,7 @@ from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.clusters.cleanup.undo_names import TABLES
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import EnvironmentFailure, Inconclusive, K8shaError
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.flags import command_line
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.kubernetes.owners import controller
@@ -420,7 +421,7 @@ def drop_journalled_tables(cluster: Cluster, step: Mapping[str, Any]) -> None:
 
 def _programs(pod: Object) -> str:
     """Returns the names, images and commands of a pod's containers, as text to search."""
-    containers = [*pod["spec"]["containers"], *(pod["spec"].get("initContainers") or [])]
+    containers = all_containers(pod["spec"])
     return "\n".join(
         " ".join([c["name"], c.get("image", ""), *command_line(c)]) for c in containers
     )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.extension import (
     ApiError,
     Cause,
@@ -215,7 +216,7 @@ def _is_member(pod: Object) -> bool:
 
     A gateway is not a member: PeerAuthentications do not apply to its ports.
     """
-    containers = (*pod["spec"]["containers"], *pod["spec"].get("initContainers", ()))
+    containers = all_containers(pod["spec"])
     has_sidecar = any(
         c["name"] == "istio-proxy" and "sidecar" in c.get("args", ()) for c in containers
     )

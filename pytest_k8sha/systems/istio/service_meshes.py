@@ -6,6 +6,7 @@ import re
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.extension import (
     ClusterFailover,
     Enrollment,
@@ -61,7 +62,7 @@ class Istio(ServiceMesh):
         )
 
     def is_member(self, pod: Object) -> bool:
-        containers = (*pod["spec"]["containers"], *pod["spec"].get("initContainers", ()))
+        containers = all_containers(pod["spec"])
         return any(container["name"] == "istio-proxy" for container in containers)
 
     def allow_all(self, service: MeshService) -> list[Object]:

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
 from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpRestore
 from pytest_k8sha.disaster_recovery.databases import operators
@@ -37,7 +38,7 @@ def choose(databases: Sequence[DumpRestore], plan: ApplicationPlan, cronjob: Obj
     """Returns the only database, or the only one of the product that the job's containers mention. Raises
     `Inconclusive` if that does not decide."""
     spec = pod_spec_of(cronjob)
-    containers = [*spec["containers"], *(spec.get("initContainers") or [])]
+    containers = all_containers(spec)
     text = json.dumps(
         [[container.get(key) for key in ("image", "command", "args")] for container in containers]
     )

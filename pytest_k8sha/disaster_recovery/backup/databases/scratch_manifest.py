@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes import node_affinity
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.disaster_recovery.backup.databases.dump_files import DUMPS
@@ -86,8 +88,7 @@ def pod(
     }
     if node:
         term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
-        required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
-        spec["affinity"] = {"nodeAffinity": required}
+        spec |= node_affinity.requiring({"nodeSelectorTerms": [term]})
 
     no_proxy = dict(injector.opt_out for injector in SIDECAR_INJECTORS if injector.opt_out)
     return {
@@ -149,10 +150,9 @@ def _container(name: str, spec: Object, like: Object, memory: str) -> Object:
 def _writer(job: Object, claim: str) -> Object:
     """Returns the job's first container that mounts the claim, or else its first container."""
     volumes = {volume["name"] for volume in job.get("volumes") or [] if claim_of(volume) == claim}
-    init_containers: list[Object] = job.get("initContainers") or []
     containers: list[Object] = job["containers"]
 
-    for container in init_containers + containers:
+    for container in all_containers(job):
         mounts = container.get("volumeMounts") or []
         if any(mount["name"] in volumes for mount in mounts):
             return container

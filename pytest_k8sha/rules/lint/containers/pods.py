@@ -9,10 +9,12 @@ from functools import cached_property
 from posixpath import normpath
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.kubernetes.containers import is_native_sidecar
 from pytest_k8sha.core.kubernetes.flags import command_line
 from pytest_k8sha.core.kubernetes.image_names import split_image
 from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
 from pytest_k8sha.core.kubernetes.pod_templates import TEMPLATE_PATHS
+from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.rules.lint.containers import shell
 from pytest_k8sha.rules.lint.containers.shell import SHELLS
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
@@ -131,7 +133,7 @@ class Pod:
 
     def is_selected_by(self, service: Object) -> bool:
         selector = value_at(service, "spec.selector")
-        return bool(selector) and selector.items() <= self.labels.items()
+        return covers(selector, self.labels)
 
 
 @dataclass(frozen=True)
@@ -307,9 +309,8 @@ class Container:
     def __post_init__(self) -> None:
         self.name: str = self.spec["name"]
         self.image: str = self.spec.get("image") or ""
-        self.is_init = (
-            self.location.path[-2] == "initContainers"
-            and self.spec.get("restartPolicy") != "Always"
+        self.is_init = self.location.path[-2] == "initContainers" and not is_native_sidecar(
+            self.spec
         )
         self.env: dict[str, Object] = {
             variable["name"]: variable for variable in self.spec.get("env") or []

@@ -10,8 +10,10 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.limit_ranges import container_defaults
 from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.pod_resources import written_quantities
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.rules.tenancy.messages import listed
@@ -162,10 +164,10 @@ class QuotaRemedies:
     def _containers(self) -> Iterator[tuple[str, Mapping[str, Any]]]:
         """The ``resources`` of each container, with the name of its pod."""
         for pod, spec in self.pods.items():
-            for container in (*(spec.get("initContainers") or ()), *(spec.get("containers") or ())):
+            for container in all_containers(spec):
                 yield pod, container.get("resources") or {}
 
 
 def _lacks(resources: Mapping[str, Any], part: str, name: str) -> bool:
     """Whether a container's ``requests`` or ``limits`` lack a resource. A request defaults to the limit."""
-    return not any(name in (resources.get(key) or {}) for key in (part, "limits"))
+    return name not in written_quantities({"resources": resources}, part)

@@ -10,7 +10,7 @@ from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.autoscalers import scale_target
 from pytest_k8sha.core.kubernetes.conditions import conditions_of
-from pytest_k8sha.core.kubernetes.containers import long_running
+from pytest_k8sha.core.kubernetes.containers import all_containers, long_running
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import Cause, check
@@ -347,7 +347,7 @@ def _without_request(inventory: Inventory, workload: Workload, name: str, only: 
     if name in inventory.defaults(workload.namespace)["requests"]:
         return []
     if not only and _requested(workload.pod):
-        parts = [workload.pod, *workload.containers, *(workload.pod.get("initContainers") or [])]
+        parts = [workload.pod, *all_containers(workload.pod)]
         if any(name in _requested(part) for part in parts):
             return []
 

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.conditions import condition
-from pytest_k8sha.core.kubernetes.containers import long_running
+from pytest_k8sha.core.kubernetes.containers import native_sidecars
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.owners import is_mirror_pod
 from pytest_k8sha.core.kubernetes.pod_status import long_running_statuses
@@ -85,7 +85,7 @@ def _last_to_start(pod: Object) -> Object | None:
     """Returns the container for which the pod has most likely waited: the one that may take longest."""
     # A native sidecar with a startup probe has started before the containers run, so the pod's readiness does not
     # show how long it took.
-    sidecars = long_running({"initContainers": pod["spec"].get("initContainers")})
+    sidecars = native_sidecars(pod["spec"])
     concurrent = [sidecar for sidecar in sidecars if not sidecar.get("startupProbe")]
 
     awaited: list[Object] = [

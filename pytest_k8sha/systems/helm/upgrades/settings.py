@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.containers import all_containers, long_running
 from pytest_k8sha.core.kubernetes.objects import annotations_of, value_at
 from pytest_k8sha.core.kubernetes.pod_templates import built_in_template
 from pytest_k8sha.core.text import listed
@@ -98,7 +99,7 @@ def _uses(spec: Object, source: Key, changed: set[str]) -> Iterator[_Use]:
         volume["name"]: _files(volume, source, changed) for volume in spec.get("volumes") or ()
     }
 
-    for container in (*spec.get("initContainers", ()), *spec["containers"]):
+    for container in all_containers(spec):
         for entry in container.get("envFrom") or ():
             if value_at(entry, f"{field}Ref.name") == source.name:
                 yield _Use(changed, container)
@@ -108,9 +109,7 @@ def _uses(spec: Object, source: Key, changed: set[str]) -> Iterator[_Use]:
             if reference.get("name") == source.name:
                 yield _Use(changed & {reference["key"]}, container)
 
-        keeps_running = (
-            container in spec["containers"] or container.get("restartPolicy") == "Always"
-        )
+        keeps_running = container in long_running(spec)
         for mount in container.get("volumeMounts") or ():
             by_path = files.get(mount["name"], {})
             sub_path = mount.get("subPath")

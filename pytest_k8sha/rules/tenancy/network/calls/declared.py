@@ -14,7 +14,7 @@ from pytest_k8sha.clusters.dependencies.routes import GATEWAY_API, ROUTE_KINDS, 
 from pytest_k8sha.clusters.dependencies.services import Services
 from pytest_k8sha.clusters.dependencies.settings import disabled_prefixes
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.containers import long_running
+from pytest_k8sha.core.kubernetes.containers import all_containers, long_running
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.tenancy.network.calls.network import Endpoint
@@ -91,7 +91,7 @@ def _is_own_setting(edge: Edge, spec: Object) -> bool:
     if edge.source != "environment":
         return edge.source == "arguments"
 
-    for container in (*spec["containers"], *(spec.get("initContainers") or ())):
+    for container in all_containers(spec):
         if any(variable["name"] == edge.detail for variable in container.get("env") or ()):
             return True
     return False
