@@ -16,6 +16,9 @@ NAMES = {
     "disaster_recovery.backup.databases.dump_source": {
         "job_pod_spec": "_compat.functions:job_pod_spec"
     },
+    "disaster_recovery.backup.databases.scratch_manifest": {
+        "claim_of": "core.kubernetes.storage:claim_of"
+    },
     "disaster_recovery.backup.files": {"FOUND": "LOST_AND_FOUND"},
     "disaster_recovery.backup.helper_pod": {"Beside": "HelperPod", "made": "temporary_object"},
     "disaster_recovery.backup.manifests.restore": {"Object": "core.kubernetes.objects:Object"},
@@ -635,8 +638,9 @@ NAMES = {
         "STALE": "systems.rook.checks:MAX_HEALTH_AGE",
     },
     "suites.availability.stateful.volume_provisioning": {
+        "DEFAULT_CLASS_ANNOTATION": "core.kubernetes.default_classes:DEFAULT_STORAGE_CLASS",
         "Object": "core.kubernetes.objects:Object",
-        "DEFAULT": "DEFAULT_CLASS_ANNOTATION",
+        "DEFAULT": "core.kubernetes.default_classes:DEFAULT_STORAGE_CLASS",
     },
     "suites.failover.endpoints": {"Visit": "EndpointReplies", "visit": "query_endpoints"},
     "suites.failover.fleet": {
@@ -1155,6 +1159,7 @@ NAMES = {
         "NAME_LABEL": "core.kubernetes.well_known_labels:NAMESPACE_NAME",
         "Object": "core.kubernetes.objects:Object",
     },
+    "rules.workloads.scheduler.volumes": {"claim_names": "core.kubernetes.storage:claim_names"},
     "rules.workloads.state": {"program_of": "core.kubernetes.image_names:program_of"},
     "rules.workloads.unmanaged_pods": {"groups": "_compat.functions:unmanaged_groups"},
     "rules.workloads.cluster_nodes.node_roles": {
@@ -1171,6 +1176,7 @@ NAMES = {
         "TIME_TO_START": "rules.workloads.pod_specs.container_probes:TIME_TO_START",
     },
     "rules.workloads.networking.ingresses": {
+        "DEFAULT": "core.kubernetes.default_classes:DEFAULT_INGRESS_CLASS",
         "CLASS_BY_DEFAULT": "systems.ingress_nginx.ingress_controllers:CLASS_BY_DEFAULT",
         "MIDDLEWARES": "systems.traefik.ingress_controllers:MIDDLEWARES",
         "NGINX": "systems.ingress_nginx.ingress_controllers:NGINX",
@@ -1217,6 +1223,7 @@ NAMES = {
         "unavailable": "_compat.functions:unavailable",
     },
     "rules.workloads.health.state": {
+        "claims_of": "core.kubernetes.storage:claims_of",
         "moment_of": "core.kubernetes.timestamps:seconds_or_zero",
         "WEEK": "core.durations:WEEK",
         "DAY": "core.durations:DAY",
@@ -1283,9 +1290,7 @@ NAMES = {
     "rules.workloads.scheduler.spread_terms": {
         "REVISION_LABELS": "_compat.system_constants:REVISION_LABELS"
     },
-    "rules.workloads.scheduler.topology": {
-        "claim_names": "rules.workloads.scheduler.volumes:claim_names"
-    },
+    "rules.workloads.scheduler.topology": {"claim_names": "core.kubernetes.storage:claim_names"},
     "rules.workloads.workload": {
         "ports_of": "core.kubernetes.ports:ports_of",
         "long_running": "core.kubernetes.containers:long_running",

@@ -21,6 +21,7 @@ from pytest_k8sha.core.kubernetes.objects import (
 )
 from pytest_k8sha.core.kubernetes.owners import is_mirror_pod, owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
+from pytest_k8sha.core.kubernetes.storage import claim_names
 from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads import operators, owners, unmanaged_pods
@@ -68,7 +69,7 @@ class Replica:
 
     @cached_property
     def claims(self) -> tuple[str, ...]:
-        return tuple(volumes.claim_names(self.pod["spec"]))
+        return tuple(claim_names(self.pod["spec"]))
 
     @cached_property
     def owner(self) -> str:

@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.dependencies.routes import GATEWAY_API
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.default_classes import is_default_class
 from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, name_of, value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
 
 _CLASS_ANNOTATION = "kubernetes.io/ingress.class"
-_DEFAULT_CLASS = "ingressclass.kubernetes.io/is-default-class"
 _GATEWAY_LABEL = f"{GATEWAY_API}/gateway-name"
 """An implementation puts this label on the objects that it generates for a Gateway."""
 _RELEASE_LABELS = ("app.kubernetes.io/name", "app.kubernetes.io/instance")
@@ -64,7 +64,7 @@ class Controllers:
         name = value_at(ingress, "spec.ingressClassName")
         name = name or annotations_of(ingress).get(_CLASS_ANNOTATION)
         for ingress_class in self._classes:
-            is_default = annotations_of(ingress_class).get(_DEFAULT_CLASS) == "true"
+            is_default = is_default_class("IngressClass", ingress_class)
             if name_of(ingress_class) == name or (is_default and not name):
                 return ingress_class
         return {"metadata": {}}

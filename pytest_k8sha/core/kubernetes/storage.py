@@ -1,7 +1,7 @@
-"""The claims that a pod uses, the names of generated claims, and StorageClasses.
+"""The claims that a pod uses, the names of generated claims, and the class and volume of a claim.
 
-Source: ``getPersistentVolumeClaimName`` of the StatefulSet controller, ``VolumeClaimName`` and
-``GetPersistentVolumeClaimClass`` in k8s.io/component-helpers/storage, and ``IsDefaultAnnotation`` in pkg/volume/util.
+Source: ``getPersistentVolumeClaimName`` of the StatefulSet controller, and ``VolumeClaimName`` and
+``GetPersistentVolumeClaimClass`` in k8s.io/component-helpers/storage.
 """
 
 from __future__ import annotations
@@ -11,18 +11,7 @@ from typing import Any
 
 from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, name_of, value_at
 
-DEFAULT_CLASS_ANNOTATION = "storageclass.kubernetes.io/is-default-class"
-DEFAULT_CLASS_ANNOTATIONS = (
-    DEFAULT_CLASS_ANNOTATION,
-    "storageclass.beta.kubernetes.io/is-default-class",
-)
 _CLASS_ANNOTATION = "volume.beta.kubernetes.io/storage-class"
-
-
-def is_default_class(storage_class: Mapping[str, Any]) -> bool:
-    """Whether a StorageClass is marked as the default. Of several, a claim gets the newest."""
-    annotations = annotations_of(storage_class)
-    return any(annotations.get(key) == "true" for key in DEFAULT_CLASS_ANNOTATIONS)
 
 
 def storage_class_of(obj: Object) -> str:
@@ -63,7 +52,10 @@ def stateful_set_claim(template_name: str, pod_name: str) -> str:
 def provisioned_volume(claim: Object, **fields: Any) -> Object:
     """Returns a PersistentVolume that matches a stored claim. ``fields`` add to its spec, which needs a source."""
     requested = claim["spec"]
-    copied = ("accessModes", "volumeMode", "volumeAttributesClassName")
+    copied = ["accessModes", "volumeMode"]
+    if "csi" in fields:  # no other type of volume may have this field
+        copied.append("volumeAttributesClassName")
+
     spec = {key: requested[key] for key in copied if requested.get(key)}
     spec["capacity"] = requested["resources"]["requests"]
     spec["storageClassName"] = storage_class_of(claim)

@@ -11,8 +11,9 @@ from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.cleanup import volume_cleanup
 from pytest_k8sha.clusters.kube.streaming.execute import ExecResult, execute
 from pytest_k8sha.core.errors import ApiError, Inconclusive
-from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.quantity import parse
+from pytest_k8sha.core.kubernetes.storage import claim_names
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.model import nonce
 
@@ -160,13 +161,8 @@ def _pod_using_claim(cluster: Cluster, namespace: str, claim: str, image: str) -
     """Returns a pod that uses the claim, or a stub with only the image. Prefers a running pod, which is on the volume's
     node: a completed pod may have run elsewhere, and a pending pod has no node."""
 
-    def uses(pod: Object) -> bool:
-        return any(
-            value_at(v, "persistentVolumeClaim.claimName") == claim
-            for v in pod["spec"].get("volumes") or []
-        )
-
-    users = [pod for pod in cluster.resource("v1", "Pod").list(namespace) if uses(pod)]
+    pods = cluster.resource("v1", "Pod").list(namespace)
+    users = [pod for pod in pods if claim in claim_names(pod["spec"])]
     if users:
         return max(users, key=lambda pod: (pod.get("status") or {}).get("phase") == "Running")
     if image:

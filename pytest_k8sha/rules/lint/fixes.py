@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.quantity import scaled
 from pytest_k8sha.core.kubernetes.rollouts import max_unavailable
+from pytest_k8sha.core.kubernetes.storage import claim_names
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.rules.lint import rules
 from pytest_k8sha.rules.lint.engine import source, text_edits
@@ -142,9 +143,8 @@ class Fixer:
 
     def _volumes(self, workload: Workload) -> Iterator[str]:
         """Yields the reasons why the volumes of a workload may keep a new pod from starting."""
-        for volume in workload.pod.get("volumes") or []:
-            claim = (volume.get("persistentVolumeClaim") or {}).get("claimName")
-            if claim and (workload.namespace, claim) not in self._shareable_claims:
+        for claim in claim_names(workload.pod):
+            if (workload.namespace, claim) not in self._shareable_claims:
                 yield f"the claim {claim} may attach to only one node"
 
         if workload.spec.get("volumeClaimTemplates"):

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.kubernetes.ports import declared_numbers
+from pytest_k8sha.core.kubernetes.storage import claim_template_names
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -136,8 +137,8 @@ def may_keep_data(workload: Workload) -> bool:
 
 def _claims(workload: Workload) -> Iterator[str]:
     """Describes the claims and claim templates to which the pods can write."""
-    for template in workload.spec.get("volumeClaimTemplates") or []:
-        yield f"claim template {(template.get('metadata') or {}).get('name')}"
+    for name in claim_template_names(workload.spec):
+        yield f"claim template {name}"
 
     for volume in workload.pod.get("volumes") or []:
         claim = volume.get("persistentVolumeClaim")

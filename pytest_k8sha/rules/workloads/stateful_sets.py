@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.pod_status import long_running_statuses
+from pytest_k8sha.core.kubernetes.storage import claim_template_names, stateful_set_claim
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.model import Inventory, Workload, require
 from pytest_k8sha.rules.workloads.results import code_of
@@ -94,9 +95,9 @@ def _claim_problems(
 ) -> Iterator[tuple[str, str]]:
     """Returns the unbound claims, by the names that the controller generates (``TEMPLATE-SET-NUMBER``)."""
     first = int((workload.spec.get("ordinals") or {}).get("start") or 0)
-    for template in workload.spec.get("volumeClaimTemplates") or []:
+    for template in claim_template_names(workload.spec):
         for number in range(first, first + workload.replicas):
-            name = f"{template['metadata']['name']}-{workload.name}-{number}"
+            name = stateful_set_claim(template, f"{workload.name}-{number}")
             phase = phases.get((workload.namespace, name), "missing")
             if phase != "Bound":
                 yield "claim-not-bound", f"claim {name} is {phase}"

@@ -9,6 +9,7 @@ from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Any, Self
 
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
+from pytest_k8sha.core.kubernetes.storage import claim_names
 from pytest_k8sha.extension import is_being_deleted, labels_of, selects
 
 if TYPE_CHECKING:
@@ -129,8 +130,7 @@ def _mounts(pod: Mapping[str, Any], claim: Key) -> bool:
     """Whether a long-running pod uses the claim. A completed pod may be gone by the next backup."""
     if is_being_deleted(pod) or is_terminated(pod):
         return False
-    volumes = ((pod.get("spec") or {}).get("volumes")) or []
-    mounted = {(volume.get("persistentVolumeClaim") or {}).get("claimName") for volume in volumes}
+    mounted = claim_names(pod.get("spec") or {})
     return pod["metadata"]["namespace"] == claim.namespace and claim.name in mounted
 
 

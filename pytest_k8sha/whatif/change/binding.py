@@ -6,6 +6,12 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, name_of
+from pytest_k8sha.core.kubernetes.storage import (
+    claim_reference,
+    provisioned_volume,
+    provisioned_volume_name,
+    storage_class_of,
+)
 from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.whatif.change.manifests import Key
 
@@ -23,7 +29,7 @@ def bind(client: Client, claim: Object) -> None:
         return
 
     patch = partial(client.request, "PATCH")
-    reference = {name: claim["metadata"][name] for name in ("namespace", "name", "uid")}
+    reference = claim_reference(claim)
     patch(f"{_VOLUMES}/{name_of(volume)}", body={"spec": {"claimRef": reference}})
 
     key = Key.of(claim)
@@ -46,7 +52,8 @@ def _volume_for(client: Client, claim: Object) -> Object | None:
     if spec.get("volumeName"):
         return None
 
-    storage_class = classes.get(spec.get("storageClassName"), {})
+    class_name = storage_class_of(claim)
+    storage_class = classes.get(class_name, {})
     is_immediate = storage_class.get("volumeBindingMode", "Immediate") == "Immediate"
     # A class with this provisioner has only volumes that were created by hand.
     driver = storage_class.get("provisioner", "").replace("kubernetes.io/no-provisioner", "")
@@ -57,10 +64,9 @@ def _volume_for(client: Client, claim: Object) -> Object | None:
     if not is_immediate:
         return None
 
-    class_name = spec.get("storageClassName", "")
     for volume in volumes:
         is_free = not volume["spec"].get("claimRef")
-        if is_free and volume["spec"].get("storageClassName", "") == class_name:
+        if is_free and storage_class_of(volume) == class_name:
             return volume
     return None
 
@@ -78,18 +84,10 @@ def _is_reserved(volume: Object, claim: Object) -> bool:
 
 def _provision(client: Client, claim: Object, driver: str, node: str) -> Object:
     """Creates a volume for a claim, in the zone of ``node`` if one was selected."""
-    name = f"pvc-{claim['metadata']['uid']}"
-    spec = {key: claim["spec"][key] for key in ("accessModes", "storageClassName", "volumeMode")}
-    spec["capacity"] = claim["spec"]["resources"]["requests"]
-    spec["csi"] = {"driver": driver.replace("/", "."), "volumeHandle": name}
+    csi = {"driver": driver.replace("/", "."), "volumeHandle": provisioned_volume_name(claim)}
+    volume = provisioned_volume(claim, csi=csi)
     if node and (zone := labels_of(client.get(f"/api/v1/nodes/{node}")).get(ZONE)):
         term = {"matchExpressions": [{"key": ZONE, "operator": "In", "values": [zone]}]}
-        spec["nodeAffinity"] = {"required": {"nodeSelectorTerms": [term]}}
+        volume["spec"]["nodeAffinity"] = {"required": {"nodeSelectorTerms": [term]}}
 
-    body = {
-        "apiVersion": "v1",
-        "kind": "PersistentVolume",
-        "metadata": {"name": name},
-        "spec": spec,
-    }
-    return dict(client.request("POST", _VOLUMES, body=body))
+    return dict(client.request("POST", _VOLUMES, body=volume))

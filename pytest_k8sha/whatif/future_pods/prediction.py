@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.storage import claim_of
 from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.rules.workloads.restarts import next_pods
 from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod
@@ -115,7 +116,7 @@ def _manifest(source: Source, pod: NextPod) -> Object:
     volumes = {volume["name"]: volume for volume in pod.spec.get("volumes") or ()}
     unprovisioned = list(pod.claim_templates)
     for name, volume in volumes.items():
-        claim_name = value_at(volume, "persistentVolumeClaim.claimName")
+        claim_name = claim_of(volume)
         claim = source.find("persistentvolumeclaims", claim_name, pod.namespace)
         is_unbound = claim and value_at(claim, "status.phase") != "Bound"
         # An operator gives each of its pods a claim of its own.

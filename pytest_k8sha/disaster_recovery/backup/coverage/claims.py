@@ -16,6 +16,7 @@ from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, na
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.ports import declared_numbers
+from pytest_k8sha.core.kubernetes.storage import claim_of
 from pytest_k8sha.core.model import Purpose
 from pytest_k8sha.rules.workloads import inventory as inventories
 from pytest_k8sha.rules.workloads.purposes import purposes
@@ -82,7 +83,7 @@ def claim_volumes(pod_spec: Object) -> dict[str, str]:
     """Returns the volumes of a pod spec that are claims: the name of each volume, by that of its claim."""
     volumes = {}
     for volume in pod_spec.get("volumes") or []:
-        claim_name = value_at(volume, "persistentVolumeClaim.claimName")
+        claim_name = claim_of(volume)
         if claim_name:
             volumes[claim_name] = volume["name"]
     return volumes

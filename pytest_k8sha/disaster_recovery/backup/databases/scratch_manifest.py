@@ -8,6 +8,7 @@ from pytest_k8sha.core.kubernetes import node_affinity
 from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.quantity import parse
+from pytest_k8sha.core.kubernetes.storage import claim_of
 from pytest_k8sha.disaster_recovery.backup.databases.dump_files import DUMPS
 from pytest_k8sha.disaster_recovery.backup.helper_pod import HOME
 from pytest_k8sha.rules.workloads.admission.injectors import SIDECAR_INJECTORS
@@ -157,8 +158,3 @@ def _writer(job: Object, claim: str) -> Object:
         if any(mount["name"] in volumes for mount in mounts):
             return container
     return containers[0]
-
-
-def claim_of(volume: Object) -> str:
-    """Returns the name of the claim behind a pod's volume; empty for another type of volume."""
-    return str((volume.get("persistentVolumeClaim") or {}).get("claimName", ""))

@@ -15,6 +15,7 @@ from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_status import container_statuses
 from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
+from pytest_k8sha.core.kubernetes.storage import claim_of
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.disaster_recovery.backup.databases import scratch_manifest
 from pytest_k8sha.disaster_recovery.backup.databases.dump_files import DUMPS
@@ -24,7 +25,7 @@ from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import (
     read_script,
 )
 from pytest_k8sha.disaster_recovery.backup.databases.dump_stores import Dump, DumpBucket, StoredFile
-from pytest_k8sha.disaster_recovery.backup.databases.scratch_manifest import FILES, SERVER, claim_of
+from pytest_k8sha.disaster_recovery.backup.databases.scratch_manifest import FILES, SERVER
 from pytest_k8sha.disaster_recovery.backup.helper_pod import HOME, temporary_object
 from pytest_k8sha.disaster_recovery.databases.client_session import COMMAND_NOT_FOUND
 from pytest_k8sha.disaster_recovery.databases.engine import Server

@@ -15,10 +15,10 @@ from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import is_daemon_set_pod
 from pytest_k8sha.core.kubernetes.quantity import format_quantity, parse
+from pytest_k8sha.core.kubernetes.storage import claim_names
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.disaster_recovery.backup.namespaces.method import RestoreFailed
 from pytest_k8sha.disaster_recovery.backup.outcome.state import CLAIM, VOLUME
-from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

@@ -11,12 +11,12 @@ from pytest_k8sha.clusters.kube import normalize
 from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
+from pytest_k8sha.core.kubernetes.storage import claim_names
 from pytest_k8sha.core.model import LABEL_RUN
 from pytest_k8sha.disaster_recovery.backup.manifests.adaptation import adapt
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key, inventory
 from pytest_k8sha.disaster_recovery.backup.manifests.restore import is_restorable
 from pytest_k8sha.disaster_recovery.backup.outcome.state import CLAIM
-from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

@@ -20,6 +20,11 @@ from pytest_k8sha.core.kubernetes.conditions import condition
 from pytest_k8sha.core.kubernetes.node_affinity import NODE_NAME
 from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
 from pytest_k8sha.core.kubernetes.pod_templates import template_of
+from pytest_k8sha.core.kubernetes.storage import (
+    claim_reference,
+    provisioned_volume,
+    provisioned_volume_name,
+)
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
@@ -176,11 +181,7 @@ def volumes_of(state: RestoredState, pod: Object) -> list[Object] | None:
 
 def _volume_for(claim: Object) -> Object:
     """Returns a volume that is reserved for a claim."""
-    requested = claim["spec"]
-    name = requested.get("volumeName") or f"pvc-{claim['metadata']['uid']}"
-    copied = ("accessModes", "storageClassName", "volumeMode", "volumeAttributesClassName")
-    spec = {field: requested[field] for field in copied if requested.get(field)}
-    spec["capacity"] = requested["resources"]["requests"]
-    spec["claimRef"] = {field: claim["metadata"][field] for field in ("namespace", "name", "uid")}
-    spec["csi"] = {"driver": DRIVER, "volumeHandle": name}
-    return {"metadata": {"name": name}, "spec": spec}
+    name = claim["spec"].get("volumeName") or provisioned_volume_name(claim)
+    csi = {"driver": DRIVER, "volumeHandle": name}
+    volume = provisioned_volume(claim, claimRef=claim_reference(claim), csi=csi)
+    return volume | {"metadata": {"name": name}}

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
+from pytest_k8sha.core.kubernetes.storage import claims_of, storage_class_of
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
-from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -92,13 +92,8 @@ class RestoredState:
 
     def claims_of(self, pod: Object) -> dict[str, Object | None]:
         """Returns the claims of a pod by name, with None for a missing one."""
-        metadata = pod["metadata"]
-        names = claim_names(pod["spec"])
-        for volume in pod["spec"].get("volumes") or ():
-            if "ephemeral" in volume:
-                names.append(f"{metadata['name']}-{volume['name']}")
-
-        namespace = metadata["namespace"]
+        names = claims_of(pod)
+        namespace = pod["metadata"]["namespace"]
         return {name: self.objects.get(Key("", CLAIM, namespace, name)) for name in names}
 
     def volume_of(self, claim: Object) -> Object | None:
@@ -135,4 +130,4 @@ def volume_key(claim: Object) -> Key:
 
 def class_key(obj: Object) -> Key:
     """Identifies the StorageClass of a claim or a volume."""
-    return Key("storage.k8s.io", "StorageClass", "", value_at(obj, "spec.storageClassName") or "")
+    return Key("storage.k8s.io", "StorageClass", "", storage_class_of(obj))

@@ -10,6 +10,7 @@ from pytest_k8sha.core.kubernetes import quantity
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.pod_quotas import usage_of
 from pytest_k8sha.core.kubernetes.quota_scopes import counts_pod
+from pytest_k8sha.core.kubernetes.storage import claim_of
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.rules.workloads.scheduler import volumes
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import (
@@ -88,7 +89,7 @@ def _claim_obstacles(inventory: Inventory, workload: Workload) -> Iterator[Obsta
     """The new pod mounts the claims of the template while the old one still has them."""
     remedy = "replicate its data, with a claim for each pod"
     for volume in workload.pod.get("volumes") or []:
-        name = value_at(volume, "persistentVolumeClaim.claimName")
+        name = claim_of(volume)
         if not name:
             continue
 

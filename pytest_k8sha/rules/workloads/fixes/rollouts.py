@@ -20,13 +20,14 @@ from pytest_k8sha.core.kubernetes.rollouts import (
     partition_of,
     uses_recreate,
 )
+from pytest_k8sha.core.kubernetes.storage import claim_names
 from pytest_k8sha.rules.workloads.disruptions import surge
 from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import counts
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, per_workload
 from pytest_k8sha.rules.workloads.pod_specs.container_fields import field_path
 from pytest_k8sha.rules.workloads.scaling import shared_claims, singletons
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import terms_of
-from pytest_k8sha.rules.workloads.scheduler.volumes import access_modes, claim_names, find_claim
+from pytest_k8sha.rules.workloads.scheduler.volumes import access_modes, find_claim
 from pytest_k8sha.rules.workloads.state import DATA_PORTS, may_keep_data
 
 if TYPE_CHECKING:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.kubernetes.conditions import condition, conditions_of, is_ready
 from pytest_k8sha.core.kubernetes.node_status import is_cordoned
 from pytest_k8sha.core.kubernetes.objects import annotations_of, value_at
+from pytest_k8sha.core.kubernetes.storage import storage_class_of
 from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.rules.workloads import remedies
 from pytest_k8sha.rules.workloads.cluster_nodes import node_lifecycle
@@ -88,7 +89,7 @@ def of_claim(state: ClusterState, claim: Object) -> Symptom | None:
         causes=users,
     )
     volume = claim["spec"].get("volumeName")
-    class_name = claim["spec"].get("storageClassName")
+    class_name = storage_class_of(claim)
 
     # A class need not exist for volumes that an administrator has created.
     missing = ""

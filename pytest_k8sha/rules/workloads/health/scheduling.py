@@ -13,6 +13,7 @@ from pytest_k8sha.core.kubernetes.label_index import SelectorIndex
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of
 from pytest_k8sha.core.kubernetes.owners import is_daemon_set_pod
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
+from pytest_k8sha.core.kubernetes.storage import claims_of
 from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.workloads.cluster_nodes.node_lifecycle import is_temporary
@@ -21,7 +22,6 @@ from pytest_k8sha.rules.workloads.health.state import (
     IN_PROGRESS,
     PROVEN,
     ClusterState,
-    claims_of,
     created,
     namespace_of,
 )

@@ -23,11 +23,11 @@ from pytest_k8sha.core.kubernetes.objects import (
 )
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
+from pytest_k8sha.core.kubernetes.storage import claims_of, storage_class_of
 from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.core.model import LABEL_RUN, ObjectRef
 from pytest_k8sha.rules.workloads.inventory import YOUNG
 from pytest_k8sha.rules.workloads.namespaces import has_own_name
-from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names
 from pytest_k8sha.rules.workloads.unmanaged_pods import runs_to_completion
 
 if TYPE_CHECKING:
@@ -216,7 +216,7 @@ class ClusterState:
     def classes_with_free_volumes(self) -> set[str]:
         volumes = self.of_kind("", "PersistentVolume")
         free = (volume for volume in volumes if value_at(volume, "status.phase") == "Available")
-        return {volume["spec"].get("storageClassName", "") for volume in free}
+        return {storage_class_of(volume) for volume in free}
 
     def users_of(self, claim: Object) -> list[Object]:
         """Returns the pods that need a PersistentVolumeClaim."""
@@ -226,13 +226,6 @@ class ClusterState:
     def _pods_by_claim(self) -> dict[tuple[str, str], list[Object]]:
         pods = (pod for pod in self.of_kind("", "Pod") if not is_terminated(pod))
         return grouped(((namespace_of(pod), name), pod) for pod in pods for name in claims_of(pod))
-
-
-def claims_of(pod: Object) -> list[str]:
-    """Returns the names of a pod's claims, including those of its ephemeral volumes."""
-    volumes = pod["spec"].get("volumes") or ()
-    generated = [f"{name_of(pod)}-{volume['name']}" for volume in volumes if "ephemeral" in volume]
-    return [*claim_names(pod["spec"]), *generated]
 
 
 def stand_in(reference: Object) -> Object:

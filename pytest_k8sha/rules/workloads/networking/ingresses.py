@@ -10,6 +10,7 @@ from dataclasses import KW_ONLY, dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.default_classes import is_default_class
 from pytest_k8sha.core.kubernetes.objects import annotations_of
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules import permissions
@@ -28,7 +29,6 @@ if TYPE_CHECKING:
 CLASS = "kubernetes.io/ingress.class"
 """The annotation that named the class of an Ingress before there was a field."""
 
-DEFAULT = "ingressclass.kubernetes.io/is-default-class"
 
 RULE = "a request to a pod that is gone is retried on another pod, and a write is sent only once"
 
@@ -87,7 +87,7 @@ def class_of(ingress: Object, kinds: Mapping[str, Object]) -> Object | None:
     class_name = ingress["spec"].get("ingressClassName") or annotations_of(ingress).get(CLASS)
     if class_name:
         return kinds.get(str(class_name))
-    return next((k for k in kinds.values() if annotations_of(k).get(DEFAULT) == "true"), None)
+    return next((k for k in kinds.values() if is_default_class("IngressClass", k)), None)
 
 
 def classes(cluster: Cluster) -> dict[str, Object]:

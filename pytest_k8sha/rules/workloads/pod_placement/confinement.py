@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes import node_affinity
+from pytest_k8sha.core.kubernetes.storage import claim_names, claim_template_names
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import (
     CONSTRAINTS,
@@ -18,7 +19,7 @@ from pytest_k8sha.rules.workloads.scheduler.topology import (
     Topology,
     equivalent_keys,
 )
-from pytest_k8sha.rules.workloads.scheduler.volumes import access_modes, claim_names, find_claim
+from pytest_k8sha.rules.workloads.scheduler.volumes import access_modes, find_claim
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.model import Workload
@@ -125,8 +126,7 @@ def _by_shared_claim(topology: Topology, workload: Workload, _: str) -> Confinem
         return None
 
     # A volumeClaimTemplate replaces the volume of the same name.
-    templates = workload.spec.get("volumeClaimTemplates") or []
-    replaced = {template.get("metadata", {}).get("name") for template in templates}
+    replaced = claim_template_names(workload.spec)
     volumes = workload.pod.get("volumes") or []
     shared = [volume for volume in volumes if volume.get("name") not in replaced]
 

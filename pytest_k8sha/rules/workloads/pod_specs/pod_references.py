@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
 from pytest_k8sha.core.kubernetes.containers import all_containers
+from pytest_k8sha.core.kubernetes.storage import claim_of
 
 CLUSTER_SCOPED = frozenset({"PriorityClass", "RuntimeClass", "CSIDriver"})
 
@@ -59,10 +60,7 @@ def _references(spec: Mapping[str, Any]) -> Iterator[Reference]:
 
     for volume in spec.get("volumes") or ():
         # The scheduler requires every claim, but the kubelet sets up only the volumes that a container uses.
-        yield Reference(
-            "PersistentVolumeClaim",
-            (volume.get("persistentVolumeClaim") or {}).get("claimName", ""),
-        )
+        yield Reference("PersistentVolumeClaim", claim_of(volume))
         if volume.get("name") in mounted:
             yield from _volume_references(volume)
 

@@ -19,9 +19,9 @@ from pytest_k8sha.core.kubernetes.objects import Object, labels_of, value_at
 from pytest_k8sha.core.kubernetes.owners import controller, is_mirror_pod
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.selectors import covers
+from pytest_k8sha.core.kubernetes.storage import claim_names
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads.admission import admission_requests
-from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.admission.webhooks import Hook

@@ -15,10 +15,9 @@ from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, valu
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.pod_templates import template_of
-from pytest_k8sha.core.kubernetes.storage import claim_template_names
+from pytest_k8sha.core.kubernetes.storage import claim_names, claim_template_names
 from pytest_k8sha.rules.workloads import remedies
 from pytest_k8sha.rules.workloads.objects import newest
-from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names
 from pytest_k8sha.rules.workloads.workload import Workload
 
 if TYPE_CHECKING:

@@ -14,13 +14,14 @@ from typing import TYPE_CHECKING, NamedTuple
 from pytest_k8sha.core.finding import Finding, Location
 from pytest_k8sha.core.kubernetes import node_affinity, pod_resources, taints
 from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.storage import claim_names
 from pytest_k8sha.rules.workloads.cluster_nodes.new_nodes import NewNodes
 from pytest_k8sha.rules.workloads.restarts import kubelet
 from pytest_k8sha.rules.workloads.restarts.anti_affinity import AntiAffinity
 from pytest_k8sha.rules.workloads.scheduler.resources import NodeResources, Room
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import required_affinity, required_terms
 from pytest_k8sha.rules.workloads.scheduler.topology import REHEARSE, Topology
-from pytest_k8sha.rules.workloads.scheduler.volumes import affinity_of, claim_names
+from pytest_k8sha.rules.workloads.scheduler.volumes import affinity_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object

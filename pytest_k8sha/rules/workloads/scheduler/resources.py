@@ -14,8 +14,8 @@ from pytest_k8sha.core.kubernetes import pod_resources
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
 from pytest_k8sha.core.kubernetes.owners import stays_on_node
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
+from pytest_k8sha.core.kubernetes.storage import claim_names
 from pytest_k8sha.rules.workloads.scheduler.topology import PLACES
-from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object

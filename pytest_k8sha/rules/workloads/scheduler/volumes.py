@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes import node_affinity
 from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
+from pytest_k8sha.core.kubernetes.storage import claim_names
 from pytest_k8sha.core.kubernetes.well_known_labels import BETA_REGION, BETA_ZONE, REGION, ZONE
 
 if TYPE_CHECKING:
@@ -41,12 +42,6 @@ class Tie:
     def __str__(self) -> str:
         volume = self.volume
         return f"PersistentVolume {volume.name} (claim {volume.claim}) ties {volume.pod} to {self.domain}"
-
-
-def claim_names(spec: Object) -> list[str]:
-    """Returns the PersistentVolumeClaims that a pod spec mounts."""
-    claims = (volume.get("persistentVolumeClaim") for volume in spec.get("volumes") or ())
-    return [str(claim.get("claimName")) for claim in claims if claim]
 
 
 def find_claim(inventory: Inventory, namespace: str, name: str) -> Object | None:

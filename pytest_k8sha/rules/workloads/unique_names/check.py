@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.dependencies.routes import GATEWAY_API
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.kubernetes.objects import annotations_of
+from pytest_k8sha.core.kubernetes.default_classes import default_class_annotations
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.catalogue import Cause, check
@@ -105,12 +105,12 @@ def _conflicts(inventory: Inventory, objects: Objects) -> Iterator[Conflict]:
 
 def _default_classes(objects: Objects) -> Iterator[Conflict]:
     for kind, group in _CLASSES.items():
-        key = f"{kind.lower()}.kubernetes.io/is-default-class"
         classes = in_order(objects(group, kind))
-        defaults = [obj for obj in classes if annotations_of(obj).get(key) == "true"]
+        defaults = [obj for obj in classes if default_class_annotations(kind, obj)]
+        keys = {key for obj in defaults for key in default_class_annotations(kind, obj)}
         for other in defaults[1:]:
             effect = "an object without a class gets whichever was created last"
-            remedy = f"remove the annotation {key} from all but one"
+            remedy = f"remove the annotation {' and '.join(sorted(keys))} from all but one"
             name = "default class annotation"
             yield Conflict(defaults[0], other, name, effect, remedy, "metadata.annotations")
 

@@ -18,6 +18,7 @@ from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.clusters.cleanup.undo import Undo
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.core.kubernetes.storage import claim_template_names, stateful_set_claim
 from pytest_k8sha.faults.chaos.engines.nodes import CONDITION_TAINT_PREFIX as PASSING
 from pytest_k8sha.faults.chaos.engines.nodes import MERGE
 from pytest_k8sha.faults.chaos.faults import node_fault
@@ -288,9 +289,9 @@ def _claim_uids(cluster: Cluster, affected: AffectedWorkload) -> dict[str, str]:
     """Returns the uid of each claim that a StatefulSet creates for these pods; empty if it is missing."""
     namespace = affected.workload.namespace
     uids = {}
-    for template in affected.workload.spec.get("volumeClaimTemplates") or []:
+    for template in claim_template_names(affected.workload.spec):
         for pod in affected.pods:
-            name = f"{template['metadata']['name']}-{pod.name}"
+            name = stateful_set_claim(template, pod.name)
             claim = cluster.resource("v1", "PersistentVolumeClaim").find(name, namespace)
             uids[f"{namespace}/{name}"] = claim["metadata"]["uid"] if claim else ""
     return uids

@@ -14,6 +14,7 @@ from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, RequestError
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted
 from pytest_k8sha.core.kubernetes.selectors import required_labels
+from pytest_k8sha.core.kubernetes.storage import claim_template_names
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.faults.probes.cluster_health.state_recorder import StateRecorder
 from pytest_k8sha.rules.catalogue import Cause, check
@@ -101,8 +102,8 @@ def _volume_types(workload: Workload) -> dict[str, str]:
         fields = [key for key in volume if key != "name"]
         types[volume["name"]] = fields[0] if fields else ""
 
-    for template in workload.spec.get("volumeClaimTemplates") or []:
-        types[template["metadata"]["name"]] = CLAIM
+    for name in claim_template_names(workload.spec):
+        types[name] = CLAIM
     return types
 
 

@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.core.kubernetes.objects import annotations_of, name_of
+from pytest_k8sha.core.kubernetes.default_classes import is_default_class
+from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import parallel_map, wait_at_most
@@ -26,9 +27,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
 
 
-DEFAULT_CLASS_ANNOTATION = "storageclass.kubernetes.io/is-default-class"
-"""The annotation of the default StorageClass. Of several defaults the newest is used, so all are tested."""
-
 _WAIT_MARGIN = 10.0
 """Seconds beyond the time limit for a busy machine to make its final poll."""
 
@@ -38,9 +36,7 @@ _POLL_INTERVAL = 0.1
 def defaults(cluster: Cluster) -> list[str]:
     """Returns the default StorageClasses. Raises `NotEvaluated` if there is none."""
     classes = cluster.resource("storage.k8s.io/v1", "StorageClass").list()
-    names = [
-        name_of(c) for c in classes if annotations_of(c).get(DEFAULT_CLASS_ANNOTATION) == "true"
-    ]
+    names = [name_of(c) for c in classes if is_default_class("StorageClass", c)]
     if not names:
         raise NotEvaluated(f"cluster {cluster.name} has no default StorageClass")
     return sorted(names)

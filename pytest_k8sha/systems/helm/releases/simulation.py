@@ -6,6 +6,11 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.storage import (
+    claim_reference,
+    provisioned_volume,
+    provisioned_volume_name,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -61,21 +66,8 @@ def _select_nothing(webhook: Object) -> None:
 
 def volume_for(claim: Object) -> Object:
     """Returns a volume that is reserved for a claim. The controller manager binds the two."""
-    spec = claim["spec"]
-    name = f"pvc-{claim['metadata']['uid']}"
-    return {
-        "apiVersion": "v1",
-        "kind": "PersistentVolume",
-        "metadata": {"name": name},
-        "spec": {
-            "accessModes": spec["accessModes"],
-            "capacity": spec["resources"]["requests"],
-            "claimRef": {key: claim["metadata"][key] for key in ("namespace", "name", "uid")},
-            "hostPath": {"path": f"/simulated/{name}"},
-            "storageClassName": spec.get("storageClassName", ""),
-            "volumeMode": spec["volumeMode"],
-        },
-    }
+    host_path = {"path": f"/simulated/{provisioned_volume_name(claim)}"}
+    return provisioned_volume(claim, claimRef=claim_reference(claim), hostPath=host_path)
 
 
 def assign_address(cluster: Cluster, service: Object) -> None:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.pod_templates import built_in_template
+from pytest_k8sha.core.kubernetes.storage import stateful_set_claim
 from pytest_k8sha.rules.lint.containers.pods import Container, Mount, Pod, Scope
 from pytest_k8sha.rules.lint.for_systems.system_rules import server_of
 from pytest_k8sha.rules.workloads.pod_specs.pod_references import references
@@ -204,7 +205,7 @@ def _claim_of(pod: Pod, mount: Mount) -> Key | None:
         return None
 
     ordinal = value_at(pod.owner, "spec.ordinals.start") or 0
-    name = source.get("claimName") or f"{mount.name}-{pod.name}-{ordinal}"
+    name = source.get("claimName") or stateful_set_claim(mount.name, f"{pod.name}-{ordinal}")
     return Key("", CLAIM, pod.namespace, name)
 
 

@@ -14,9 +14,9 @@ from pytest_k8sha.clusters.providers.local.nodes import connect
 from pytest_k8sha.clusters.providers.twin import provider, reader
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
+from pytest_k8sha.core.kubernetes.storage import claim_names
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.journal import Journal
-from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names
 from pytest_k8sha.whatif import sweep
 from pytest_k8sha.whatif.change import settling
 from pytest_k8sha.whatif.outcomes import Scenario, ScenarioOutcome, WorkloadEffect

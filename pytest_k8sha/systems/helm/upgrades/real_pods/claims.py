@@ -6,9 +6,10 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import ApiError, NotEvaluated
-from pytest_k8sha.core.kubernetes.objects import annotations_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.objects import annotations_of, name_of
 from pytest_k8sha.core.kubernetes.owners import owner_of, without_template_hash
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
+from pytest_k8sha.core.kubernetes.storage import claim_of
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.faults.probes.data_loss.stores import READ_TIMEOUT, FileStore
 from pytest_k8sha.faults.probes.data_loss.writes import Record, WriteOutcome
@@ -145,7 +146,7 @@ class ClaimStore:
         mounts = []
         for pod in self._pods():
             for volume in pod["spec"].get("volumes") or ():
-                if value_at(volume, "persistentVolumeClaim.claimName") == self.key.name:
+                if claim_of(volume) == self.key.name:
                     mounts += _mounts_of(pod, volume)
         return mounts
 

@@ -6,7 +6,7 @@ from contextlib import closing
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.storage import claim_names
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.disaster_recovery.databases import operators
 from pytest_k8sha.disaster_recovery.databases.database import await_primary, database_ref
@@ -19,7 +19,6 @@ from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.databases.database import Database
     from pytest_k8sha.faults.probes.data_loss.writes import Record
 
@@ -86,11 +85,7 @@ class DatabaseStore:
         return database
 
     def _require_persistence(self, database: PodDatabase) -> None:
-        volumes: list[Object] = []
-        for pod in database.pods():
-            volumes += pod["spec"].get("volumes") or ()
-
-        names = {value_at(volume, "persistentVolumeClaim.claimName") for volume in volumes} - {None}
+        names = {name for pod in database.pods() for name in claim_names(pod["spec"])}
         if not names:
             raise NotEvaluated("it has no claim, so a new pod starts empty")
         if database.exemption():
