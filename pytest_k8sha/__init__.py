@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.fleet import Fleet as Fleet
     from pytest_k8sha.clusters.kube.streaming.execute import ExecResult as ExecResult
     from pytest_k8sha.clusters.methods.backup_verbs import NamespaceBackup as NamespaceBackup
-    from pytest_k8sha.clusters.methods.resilience_verbs import TrafficResult as TrafficResult
+    from pytest_k8sha.clusters.methods.resilience_verbs import TrafficStats as TrafficStats
     from pytest_k8sha.clusters.methods.write_verbs import Writes as Writes
     from pytest_k8sha.clusters.verbs.http_messages import RequestFailed as RequestFailed
     from pytest_k8sha.clusters.verbs.http_messages import Response as Response
@@ -77,7 +77,7 @@ if TYPE_CHECKING:
 
     chaos_mesh = build
     Executed = ExecResult
-    Users = TrafficResult
+    Users = TrafficStats
 
 
 _EXPORTS = {
@@ -96,8 +96,8 @@ _EXPORTS = {
     "Overview": "disaster_recovery.multicluster.overview:Overview",
     "Guest": "rules.tenancy.guests.model:Guest",
     "Probe": "faults.probes.availability:Probe",
-    "TrafficResult": "clusters.methods.resilience_verbs:TrafficResult",
-    "Users": "clusters.methods.resilience_verbs:TrafficResult",  # its earlier name
+    "TrafficStats": "clusters.methods.resilience_verbs:TrafficStats",
+    "Users": "clusters.methods.resilience_verbs:TrafficStats",  # its earlier name
     "FederationEngine": "disaster_recovery.multicluster.engines:FederationEngine",
     "Chaos": "plugin.fixture_support.chaos_fixture:Chaos",
     "Options": "plugin.options:Options",

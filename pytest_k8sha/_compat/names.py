@@ -454,7 +454,7 @@ NAMES = {
         "UNITS": "core.kubernetes.go_durations:UNITS",
     },
     "clusters.kube.streaming.execute": {"Executed": "ExecResult"},
-    "clusters.methods.resilience_verbs": {"Users": "TrafficResult"},
+    "clusters.methods.resilience_verbs": {"Users": "TrafficStats"},
     "clusters.providers.local.control": {
         "LocalFaults": "clusters.providers.local.faults:LocalFaults"
     },

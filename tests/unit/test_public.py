@@ -55,7 +55,7 @@ PUBLIC = [
     "Severity",
     "Target",
     "Tenant",
-    "TrafficResult",
+    "TrafficStats",
     "Users",
     "Verdict",
     "Writes",

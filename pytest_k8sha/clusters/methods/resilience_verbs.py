@@ -30,7 +30,7 @@ _NOT_FOR_EVERY_DATABASE = ("AVL-DBS-006", "AVL-DBS-007")
 """A database may have no read-only member, and no Service for only writes or only reads."""
 
 
-class TrafficResult(Protocol):
+class TrafficStats(Protocol):
     """The results of the requests of `traffic`. Times are upper bounds in seconds, and infinite if requests failed
     until a fault was undone.
 
@@ -100,7 +100,7 @@ class FaultInjector(Protocol):
 class RunningTest(Protocol):
     """`pytest_k8sha.plugin.fixture_support.running_test.ClusterInTest`."""
 
-    def traffic(self, spec: TrafficSpec) -> AbstractContextManager[TrafficResult]: ...
+    def traffic(self, spec: TrafficSpec) -> AbstractContextManager[TrafficStats]: ...
     def faults(self, verb: str) -> AbstractContextManager[FaultInjector]: ...
     def break_calls(
         self, faults: tuple[str, ...], namespace: str
@@ -154,7 +154,7 @@ class ResilienceVerbs(Verbs):
         protocol: str = "",
         request: bytes = b"",
         objective: str | None = None,
-    ) -> AbstractContextManager[TrafficResult]:
+    ) -> AbstractContextManager[TrafficStats]:
         """Sends ``rate`` requests per second to a Service, a URL or a `pytest_k8sha.Target`, and yields their
         results::
 

@@ -18,7 +18,7 @@ __tracebackhide__ = True  # pytest shows the test's line, not this module's fram
 
 
 class MeasuredUsers:
-    """See `pytest_k8sha.clusters.methods.resilience_verbs.TrafficResult`."""
+    """See `pytest_k8sha.clusters.methods.resilience_verbs.TrafficStats`."""
 
     def __init__(self, subject: str, rate: float) -> None:
         self._subject = subject

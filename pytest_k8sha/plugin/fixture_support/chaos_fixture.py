@@ -36,7 +36,7 @@ from pytest_k8sha.plugin.item_state import case_of, has_chaos_marker
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.methods.resilience_verbs import TrafficResult
+    from pytest_k8sha.clusters.methods.resilience_verbs import TrafficStats
     from pytest_k8sha.faults.chaos.engines.registry import Engines
     from pytest_k8sha.faults.chaos.experiment import Experiment, Report
     from pytest_k8sha.rules.judge import Judge
@@ -170,7 +170,7 @@ class Chaos:
 
     def run(
         self,
-        probe: str | Path | ExperimentSpec | Probe | TrafficResult | None = None,
+        probe: str | Path | ExperimentSpec | Probe | TrafficStats | None = None,
         *further: str | Path | ExperimentSpec,
         namespace: str = "",
         **variables: str | float,
@@ -195,7 +195,7 @@ class Chaos:
 
     def running(
         self,
-        probe: str | Path | ExperimentSpec | Probe | TrafficResult | None = None,
+        probe: str | Path | ExperimentSpec | Probe | TrafficStats | None = None,
         order: str | Path | ExperimentSpec | None = None,
         *,
         namespace: str = "",

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.methods.resilience_verbs import (
     DATABASE_CHECKS,
     FaultInjector,
-    TrafficResult,
     TrafficSpec,
+    TrafficStats,
 )
 from pytest_k8sha.clusters.verbs.verbs import START
 from pytest_k8sha.core.assertions.blocks import must_enter
@@ -110,12 +110,12 @@ class ClusterInTest:
             )
         return request
 
-    def traffic(self, spec: TrafficSpec) -> AbstractContextManager[TrafficResult]:
+    def traffic(self, spec: TrafficSpec) -> AbstractContextManager[TrafficStats]:
         """Implements `Cluster.traffic`: sends requests during the block, and reports them with the test."""
         return must_enter("cluster.traffic", self._traffic(spec))
 
     @contextmanager
-    def _traffic(self, spec: TrafficSpec) -> Iterator[TrafficResult]:
+    def _traffic(self, spec: TrafficSpec) -> Iterator[TrafficStats]:
         from pytest_k8sha.faults.service_tests.traffic import Traffic
         from pytest_k8sha.plugin.fixture_support.fixture_helpers import prober
 
