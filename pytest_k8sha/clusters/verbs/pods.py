@@ -18,7 +18,7 @@ from pytest_k8sha.core.kubernetes.owners import (
     is_owned_by,
 )
 from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
-from pytest_k8sha.core.kubernetes.selectors import covers, selects
+from pytest_k8sha.core.kubernetes.selectors import covers, is_label_selector, selects
 from pytest_k8sha.core.model import ObjectRef
 
 if TYPE_CHECKING:
@@ -44,8 +44,7 @@ def pods_of(client: Client, obj: Object) -> list[Object]:
         remedy = "name a pod, a Deployment, StatefulSet, DaemonSet, ReplicaSet, Job or Service"
         raise UsageError(f"{ObjectRef.of(obj)} selects no pods", remedy=remedy)
 
-    by_expression = bool(set(selector) & {"matchLabels", "matchExpressions"})
-    matches = selects if by_expression else covers
+    matches = selects if is_label_selector(selector) else covers
     pods = client.resource("v1", "Pod").list(obj["metadata"]["namespace"])
     chosen = [pod for pod in pods if matches(selector, labels_of(pod))]
     chosen.sort(key=lambda pod: str(pod["metadata"]["creationTimestamp"]), reverse=True)

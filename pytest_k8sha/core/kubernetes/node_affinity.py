@@ -1,4 +1,7 @@
-"""Node selectors and required node affinity, as the scheduler evaluates them."""
+"""Node selectors and required node affinity, as the scheduler evaluates them.
+
+https://kubernetes.io/docs/concepts/scheduling-eviction/assign-pod-node/#node-affinity
+"""
 
 from __future__ import annotations
 

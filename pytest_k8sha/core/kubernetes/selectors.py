@@ -37,6 +37,23 @@ def _holds(rule: Mapping[str, Any], labels: Mapping[str, str]) -> bool:
     return False
 
 
+def is_label_selector(selector: Mapping[str, Any]) -> bool:
+    """Whether a selector has the fields of a LabelSelector. That of a Service is a plain mapping of labels."""
+    return "matchLabels" in selector or "matchExpressions" in selector
+
+
+def is_empty(selector: Mapping[str, Any]) -> bool:
+    """Whether a LabelSelector has no requirement, and so matches everything."""
+    return not (selector.get("matchLabels") or selector.get("matchExpressions"))
+
+
+def label_keys(selector: Mapping[str, Any] | None) -> set[str]:
+    """The keys of the labels that a LabelSelector reads, with any operator."""
+    selector = selector or {}
+    keys = {rule.get("key", "") for rule in selector.get("matchExpressions") or ()}
+    return keys.union(selector.get("matchLabels") or ())
+
+
 def required_labels(selector: Mapping[str, Any] | None) -> dict[str, str]:
     """The labels for which a LabelSelector allows only one value, in ``matchLabels`` or with the operator ``In``."""
     rules = [
@@ -61,7 +78,7 @@ def text(selector: Mapping[str, Any] | None) -> str:
     """A selector as ``kubectl get -l`` takes it, for messages."""
     if selector is None:
         return "no selector"
-    if not set(selector) & {"matchLabels", "matchExpressions"}:
+    if not is_label_selector(selector):
         return ",".join(f"{k}={v}" for k, v in sorted(selector.items())) or "everything"
 
     parts = [f"{k}={v}" for k, v in sorted((selector.get("matchLabels") or {}).items())]

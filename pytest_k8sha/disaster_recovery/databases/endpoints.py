@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.dependencies.settings import config_map_names
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.kubernetes.ports import target_of
+from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.disaster_recovery.databases.engine import Endpoint
 from pytest_k8sha.disaster_recovery.databases.services import (
     READ,
@@ -91,7 +92,7 @@ def _proxies(database: PodDatabase, services: set[str]) -> Iterator[Endpoint]:
         selector = service["spec"].get("selector")
         if not selector or role_of_name(name) == READ:
             continue
-        if not any(selector.items() <= labels_of(pod).items() for pod in pods):
+        if not any(covers(selector, labels_of(pod)) for pod in pods):
             continue
 
         for port in service["spec"].get("ports") or []:

@@ -16,6 +16,7 @@ from pytest_k8sha.core.kubernetes.endpoints import ready_endpoints, slices_of
 from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, name_of
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.ports import numbers_by_name, target_of
+from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.wait import wait_at_most
 
 if TYPE_CHECKING:
@@ -253,7 +254,7 @@ def _addresses(name: str, services: Sequence[Object], slices: Sequence[Object]) 
 
 
 def _matches(labels: Mapping[str, str], pods: Sequence[Object]) -> bool:
-    return bool(labels) and any(labels.items() <= labels_of(pod).items() for pod in pods)
+    return any(covers(labels, labels_of(pod)) for pod in pods)
 
 
 def _is_scope(name: str, pod: Object) -> bool:

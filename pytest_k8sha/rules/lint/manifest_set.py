@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, labels_of
 from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of, template_of
-from pytest_k8sha.core.kubernetes.selectors import required_labels
+from pytest_k8sha.core.kubernetes.selectors import is_label_selector, required_labels
 from pytest_k8sha.rules.lint import kinds
 from pytest_k8sha.rules.lint.engine import structure
 from pytest_k8sha.rules.lint.engine.finding import Report
@@ -164,8 +164,7 @@ class ManifestSet:
         from a program that may patch pods (as a database labels its leader), or from one that creates its own pods.
         Empty if such labels are not why the selector matches nothing."""
         # The selector of a Service is a plain mapping.
-        is_label_selector = "matchLabels" in selector or "matchExpressions" in selector
-        wanted = required_labels(selector) if is_label_selector else selector
+        wanted = required_labels(selector) if is_label_selector(selector) else selector
 
         indexes = self.inventory.indexes
         label_indexes = indexes.template_labels(namespace), indexes.pod_labels(namespace)

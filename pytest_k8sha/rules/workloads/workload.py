@@ -11,6 +11,7 @@ from pytest_k8sha.core.kubernetes.containers import long_running, native_sidecar
 from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, group_of, labels_of
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.ports import ports_of
+from pytest_k8sha.core.kubernetes.selectors import is_label_selector
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads.admission.injectors import proxy_names
 
@@ -110,9 +111,7 @@ class Workload:
         selector = spec.get("selector")
         if self.template is not None and not selector:
             spec["selector"] = {"matchLabels": self.labels}
-        elif (
-            selector and not self.builtin and not {"matchLabels", "matchExpressions"} & {*selector}
-        ):
+        elif selector and not self.builtin and not is_label_selector(selector):
             spec["selector"] = {"matchLabels": selector}  # a ReplicationController
         return spec
 

@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator
 from itertools import islice
 
+from pytest_k8sha.core.kubernetes.selectors import label_keys
 from pytest_k8sha.extension import (
     Cause,
     NotEvaluated,
@@ -125,10 +126,7 @@ def _is_anchored(pattern: str) -> bool:
 def _covers_tenant(entry: Object, name: str, forbidden: Object) -> bool:
     """Whether an entry selects a new namespace, by labels that its owner cannot set."""
     selector = entry.get("namespaceSelector") or {}
-    keys = {
-        *(selector.get("matchLabels") or ()),
-        *(rule["key"] for rule in selector.get("matchExpressions") or ()),
-    }
+    keys = label_keys(selector)
     labels = {TENANT_LABELS[0]: name}
     return selects(selector, labels) and keys <= {*labels, *(forbidden.get("denied") or ())}
 

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
-from typing import TYPE_CHECKING
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.kubernetes import node_affinity
 from pytest_k8sha.extension import (
     FieldPath,
     LintRules,
@@ -88,19 +89,14 @@ def _priorities(config_map: Object, scope: Scope) -> Iterator[Finding]:
 
 def _requires_spot(pod_spec: Object) -> bool:
     """Returns whether a pod can run only on spot nodes."""
-    affinity = "affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution"
-    terms = value_at(pod_spec, f"{affinity}.nodeSelectorTerms")
+    terms = node_affinity.terms(pod_spec)
     # A node must match one of the terms, so each of them must ask for spot nodes.
-    if terms and all(map(_asks_for_spot, terms)):
-        return True
-
-    selector = pod_spec.get("nodeSelector") or {}
-    return bool(SPOT_LABELS.items() & selector.items())
+    return bool(terms) and all(map(_asks_for_spot, terms))
 
 
-def _asks_for_spot(term: Object) -> bool:
+def _asks_for_spot(term: list[Mapping[str, Any]]) -> bool:
     spot = [{"key": key, "operator": "In", "values": [value]} for key, value in SPOT_LABELS.items()]
-    return any(expression in spot for expression in term.get("matchExpressions") or [])
+    return any(requirement in spot for requirement in term)
 
 
 @lint_rule(ONLY_SPOT, kinds=[("apps", "Deployment"), ("apps", "StatefulSet")])

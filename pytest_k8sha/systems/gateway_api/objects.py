@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
-from pytest_k8sha.core.kubernetes.selectors import text
+from pytest_k8sha.core.kubernetes.selectors import label_keys, text
 from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.extension import ApiError, Finding, Inconclusive, Object, ObjectRef, selects
 from pytest_k8sha.rules.workloads.model import subject
@@ -268,12 +268,8 @@ class GatewayObjects:
 
         selector = _selector(mapping(policy, "selector")) if "selector" in policy else None
         labels = {NAMESPACE_NAME: namespace}
-        keys = {
-            *mapping(selector, "matchLabels"),
-            *(e["key"] for e in mappings(selector or {}, "matchExpressions")),
-        }
         # The Namespace may be unreadable, so it is read only if its name is not enough.
-        if keys - {NAMESPACE_NAME}:
+        if label_keys(selector) - {NAMESPACE_NAME}:
             labels |= mapping(
                 self.find(Reference("", "Namespace", "", namespace)), "metadata", "labels"
             )

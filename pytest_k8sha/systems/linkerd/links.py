@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes import go_durations
+from pytest_k8sha.core.kubernetes.selectors import is_empty
 from pytest_k8sha.extension import FieldPath, Rule, annotations_of, labels_of, lint_rule, value_at
 from pytest_k8sha.systems.linkerd.mistakes import REJECTED
 
@@ -73,7 +74,7 @@ def link_mistakes(link: Object, _: Scope) -> Iterator[Finding]:
 
 
 def _selects(selector: Object | None) -> bool:
-    return bool(selector and (selector.get("matchLabels") or selector.get("matchExpressions")))
+    return not is_empty(selector or {})
 
 
 @lint_rule(NOT_MIRRORED, kinds=[("", "Service")])

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Location, ref_of
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.selectors import label_keys
 from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 
 if TYPE_CHECKING:
@@ -53,7 +54,9 @@ def webhook_mistakes(manifests: Manifests) -> Iterator[Finding]:
     state = webhook_outages.ClusterState(hooks, namespaces)
     for hook, (configuration, webhook, _) in zip(hooks, configured, strict=True):
         codes = _CODES
-        if _namespace_keys(webhook) - {NAMESPACE_NAME}:  # the cluster may have such labels
+        if label_keys(webhook.get("namespaceSelector")) - {
+            NAMESPACE_NAME
+        }:  # the cluster may have such labels
             codes &= {"missing-port"}
         if "port" in webhook["clientConfig"]["service"]:  # LNT-115 compares a written port
             codes -= {"missing-port"}
@@ -87,9 +90,3 @@ def _pods(inventory: Inventory, service: Object) -> Iterator[Object]:
     for workload in inventory.indexes.template_labels(namespace).select({"matchLabels": selector}):
         metadata = {"name": workload.name, "namespace": namespace, "labels": workload.labels}
         yield {"metadata": metadata, "spec": workload.pod}
-
-
-def _namespace_keys(webhook: Object) -> set[str]:
-    selector = webhook.get("namespaceSelector") or {}
-    keys = {term["key"] for term in selector.get("matchExpressions") or ()}
-    return keys.union(selector.get("matchLabels") or ())

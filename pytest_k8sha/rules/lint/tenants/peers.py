@@ -13,7 +13,7 @@ from pytest_k8sha.core.kubernetes.ports import (
     target_of,
     target_port_number,
 )
-from pytest_k8sha.core.kubernetes.selectors import required_labels, selects
+from pytest_k8sha.core.kubernetes.selectors import is_empty, required_labels, selects
 from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
@@ -63,8 +63,8 @@ def policy_mistakes(spec: Object, at: FieldPath, scope: Scope) -> Iterator[Findi
             is_dns = {port.get("port") for port in rule.get("ports") or []} == {DNS_PORT}
             for number, peer in enumerate(peers):
                 yield from _name_label(peer, location / number, scope)
-                is_every_pod = "namespaceSelector" in peer and all(map(_is_empty, peer.values()))
-                if is_every_pod and not is_dns and _is_empty(spec.get("podSelector") or {}):
+                is_every_pod = "namespaceSelector" in peer and all(map(is_empty, peer.values()))
+                if is_every_pod and not is_dns and is_empty(spec.get("podSelector") or {}):
                     yield _all_namespaces(direction, location / number)
 
             if direction == "egress" and at.obj["metadata"].get("namespace") != "kube-system":
@@ -186,10 +186,6 @@ def _untranslated(
             message = f"{written} is the port of Service {name}, but a policy sees the port of its pods, {number}"
             remedy = f"allow port {number}"
             yield PEERS.failed(f"service-port:{written}", at / "port", message, remedy)
-
-
-def _is_empty(selector: Object) -> bool:
-    return not (selector.get("matchLabels") or selector.get("matchExpressions"))
 
 
 def _all_namespaces(direction: str, at: FieldPath) -> Finding:

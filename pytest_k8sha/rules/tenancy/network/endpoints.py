@@ -8,6 +8,7 @@ from typing import Any
 
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.kubernetes.ports import target_of, target_port_number
+from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.model import ObjectRef
 
 Labels = Mapping[str, str]
@@ -173,10 +174,7 @@ class Service:
                 continue
 
             for pod in pods:
-                if (
-                    pod.namespace.name != self.namespace
-                    or not self.selector.items() <= pod.labels.items()
-                ):
+                if pod.namespace.name != self.namespace or not covers(self.selector, pod.labels):
                     continue
 
                 number = pod.target_port({"targetPort": entry.target, "protocol": protocol})

@@ -15,6 +15,7 @@ from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_status import long_running_statuses
 from pytest_k8sha.core.kubernetes.ports import ports_of
+from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.rules.usage.figures import SAMPLE, Figure, Gap, Observation, cores, size
 from pytest_k8sha.rules.workloads.namespaces import is_system
 from pytest_k8sha.suites.availability.usage.scope import NAME_PROMETHEUS, Scope, resource
@@ -238,7 +239,7 @@ class _Containers:
 
         for service in self._scope.read("", "Service", namespace):
             selector = value_at(service, "spec.selector")
-            if selector and selector.items() <= labels_of(pod).items():
+            if covers(selector, labels_of(pod)):
                 return True
         return False
 
