@@ -959,14 +959,12 @@ NAMES = {
     },
     "systems.postgres.tables": {"SAMPLED": "FULL_SAMPLE_BYTES"},
     "systems.s3.checks": {
-        "DAY": "core.durations:DAY",
         "ROW": "MEDIAN_WINDOW",
         "Stock": "StoredBackups",
         "cared": "protected",
     },
     "systems.velero.modifiers": {"Object": "core.kubernetes.objects:Object"},
     "systems.velero.backup_checks": {
-        "DAY": "core.durations:DAY",
         "LOOKED": "MAX_STATUS_AGE",
         "SENT": "MAX_UPDATE_DELAY",
     },

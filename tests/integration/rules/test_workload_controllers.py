@@ -10,6 +10,7 @@ from typing import Any
 from pytest_k8sha.core.clock import Deadline
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.conditions import is_observed
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.preflight import pod_risks
@@ -71,10 +72,6 @@ def replica_sets(
     return owners, plane.create(
         pod_of(owner, n) for owner in owners for n in range(owner["spec"]["replicas"])
     )
-
-
-def is_observed(obj: Object) -> bool:
-    return bool(obj["status"].get("observedGeneration") == obj["metadata"]["generation"])
 
 
 def test_budgets(plane: ControlPlane, random: Random) -> None:

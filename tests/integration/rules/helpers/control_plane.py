@@ -23,7 +23,7 @@ READY = {
     "conditions": [{"type": "Ready", "status": "True"}],
 }
 VERSIONS = {
-    **dict.fromkeys(("Deployment", "ReplicaSet", "StatefulSet"), "apps/v1"),
+    **dict.fromkeys(("DaemonSet", "Deployment", "ReplicaSet", "StatefulSet"), "apps/v1"),
     **dict.fromkeys(
         ("ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"),
         "admissionregistration.k8s.io/v1",

@@ -239,3 +239,18 @@ def test_a_stateful_set_is_left_alone() -> None:
     )
     assert judge.conclude()[0] is Verdict.NOT_EVALUATED
     assert "for ever" in judge.findings[0].seen
+
+
+@pytest.mark.parametrize("partition", [1, 3, 5])
+def test_a_partitioned_stateful_set_is_skipped(partition: int) -> None:
+    """Its rollout is complete although some or all pods were not replaced, which must not count as a pass."""
+    strategy = {"rollingUpdate": {"partition": partition}}
+    web = workload(kind="StatefulSet", replicas=3, updateStrategy=strategy)
+    served = inventory(web, services=[service(clusterIP="10.96.0.7")])
+    judge = Judge()
+
+    rolling_update.update(None, judge, served, TrialThreshold("", 1.0, "a test"))
+
+    [finding] = judge.findings
+    assert finding.verdict is Verdict.NOT_EVALUATED
+    assert "partition" in finding.seen
