@@ -28,7 +28,7 @@ from pytest_k8sha.rules.workloads.inventory import settled
 
 ROOT = Path(__file__).resolve().parents[1]
 KEYS = "members=3,nodes=6,node-grace=6,toleration=2,cpu=64,pods=400,links=true,encryption=secretbox"
-LOSSES = str(ROOT / "suites" / "availability" / "test_losses.py")
+LOSSES = str(ROOT / "suites" / "availability" / "control_plane/test_member_failures.py")
 PARTS = {
     "read": ["availability", "--impact", "observe"],
     "calm": ["availability", "--", f"--ignore={LOSSES}"],

@@ -50,7 +50,7 @@ def result(check: int, cluster: int, *, failed: bool, findings: int) -> dict[str
         "why": "A secret that the neighbour can read is no secret: passwords of one tenant become those of all.",
         "remedy": "Grant secrets by name, or not at all; let workloads mount them instead of reading them by the API.",
         "cluster": f"cluster-{cluster:02d}",
-        "nodeid": f"suites/tenancy/test_access.py::test_{check}[cluster-{cluster:02d}]",
+        "nodeid": f"suites/tenancy/rbac/test_access.py::test_{check}[cluster-{cluster:02d}]",
         "verdict": "failed" if failed else "passed",
         "reason": "",
         "duration": 0.123,

@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.cli import catalog
 from pytest_k8sha.rules import check_index, index_freshness
-from pytest_k8sha.rules.catalogue import ID_PATTERN, Catalogue, spec_of
+from pytest_k8sha.rules.catalogue import ID_PATTERN, Catalogue, run_order, spec_of
 from pytest_k8sha.rules.system_checks import INDEX_FILE, NODE_INDEX
 
 if TYPE_CHECKING:
@@ -54,7 +54,7 @@ def generate_nodes() -> str:
 def _nodes(suites: Path) -> dict[str, str]:
     """Returns the node id of each built-in check, relative to ``suites``."""
     files = [path for path in suites.rglob("test_*.py") if path.name != INDEX_FILE]
-    nodes = Catalogue.of(sorted(files)).nodes
+    nodes = Catalogue.of(sorted(files, key=run_order)).nodes
     return {check_id: node.removeprefix(f"{suites}/") for check_id, node in nodes.items()}
 
 

@@ -7,6 +7,9 @@ If you move or rename something, add a row to its table. The names in the tables
 - `members`: methods and properties, and functions whose signature has changed.
 - `fields`: instance attributes and dataclass fields.
 - `parameters`: keyword arguments.
+
+Node ids are also in records and command lines, so their table is `core.renamed_tests`. `suite_modules` applies it to
+imports.
 - ``stubs/``: for type checkers, the earlier modules that the manual showed. The wheel has it as ``pytest_k8sha-stubs``.
 
 `finder` applies the first table when a program imports a module, and the others after each module has run. No other

@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+from pytest_k8sha.core import renamed_tests
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.rules import catalogue, permissions
 from pytest_k8sha.rules.check_index import bundled_checks
@@ -21,8 +22,8 @@ def _lint_rules(suite: str) -> dict[str, dict[str, object]]:
     by_file: dict[str, dict[str, object]] = {}
     for check_id, node in built_in_nodes([bundled("suites", suite)]).items():
         if check_id in rules:
-            file = node.rpartition("::")[0]
-            by_file.setdefault(Path(file).name, {})[check_id] = rules[check_id]
+            file = renamed_tests.earlier_path(Path(node.rpartition("::")[0]))
+            by_file.setdefault(file.name, {})[check_id] = rules[check_id]
     return by_file
 
 

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.verbs.sources import CHART
-from pytest_k8sha.core import clock, plan_file
+from pytest_k8sha.core import clock, plan_file, renamed_tests
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.yaml_io import SUFFIXES
 from pytest_k8sha.disaster_recovery.backup import plan as restore_plan
@@ -190,7 +190,8 @@ def _of_step(step: Step, folder: Path) -> _Files:
     for _, backup in plan_file.paths(step.restore):
         yield from _below(folder / backup, _BACKUP)
     for reference in step.verify or ():
-        yield from _of_tests(folder / reference.partition("::")[0])
+        file = folder / reference.partition("::")[0]
+        yield from _of_tests(renamed_tests.current_path(file))
 
 
 def _of_tests(path: Path) -> _Files:

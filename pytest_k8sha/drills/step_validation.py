@@ -11,13 +11,16 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.verbs import conditions, sources
+from pytest_k8sha.core import renamed_tests
 from pytest_k8sha.core.errors import FileProblem, FileProblems, K8shaError, UsageError
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.drills.spec import Condition, Location, Restore, SiteLoss, Step, Workflow, step_id
 from pytest_k8sha.drills.step_kinds import workflow_engines
 from pytest_k8sha.faults.chaos.spec import ExperimentSpec, Metadata, Spec
-from pytest_k8sha.rules.catalogue import ID_PATTERN, SUITES, Catalogue
+from pytest_k8sha.rules.catalogue import ID_PATTERN, SUITES
+from pytest_k8sha.rules.check_index import installed_checks
+from pytest_k8sha.rules.system_checks import bundled_nodes
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.failover import plan as failover_plan
@@ -42,7 +45,6 @@ class StepValidation:
     _plan: failover_plan.Plan | None = None
     _snapshots: dict[str, Step] = field(default_factory=dict)
     _namespaces: set[tuple[str, str]] = field(default_factory=set)
-    _catalogues: dict[str, Catalogue] = field(default_factory=dict)
 
     @contextmanager
     def _at(self, *location: str | int) -> Iterator[None]:
@@ -335,7 +337,10 @@ class StepValidation:
         """Validates one reference of a verify step: the id of a check, or a pytest node id."""
         if not ID_PATTERN.fullmatch(reference):
             # A node id, such as tests/test_shop.py::test_order[eu].
-            file, *names = reference.partition("[")[0].split("::")
+            current = renamed_tests.current_argument(
+                reference, self.drill.path.parent, bundled("suites")
+            )
+            file, *names = current.partition("[")[0].split("::")
             path = self._file(file)
             if names and not (path.is_file() and names[-1] in path.read_text(errors="replace")):
                 raise UsageError(f"{file} has no such test", value=names[-1])
@@ -343,16 +348,13 @@ class StepValidation:
 
         # The prefix of a check's id names its suite.
         suite = SUITES.get(reference[:3], "")
-        if suite not in self._catalogues:
-            self._catalogues[suite] = Catalogue.of([bundled("suites", suite)] if suite else [])
-
-        catalogue = self._catalogues[suite]
-        if reference not in catalogue.checks:
+        nodes = bundled_nodes([bundled("suites", suite)] if suite else [])
+        if reference not in nodes:
             remedy = "`k8sha catalog` lists them; name a check of your own as FILE::TEST"
             raise UsageError("unknown check", value=reference, remedy=remedy)
 
-        self.drill.check_nodes[reference] = catalogue.nodes[reference]
-        impact = catalogue.checks[reference].impact
+        self.drill.check_nodes[reference] = nodes[reference]
+        impact = installed_checks()[reference].impact
         if impact is Impact.DISRUPT and "during" in location:
             raise UsageError(
                 f"{reference} injects faults of its own", remedy="run it after the experiment"

@@ -57,6 +57,8 @@ def pytest_configure(config: pytest.Config) -> None:
         from pytest_k8sha.plugin.collection.bundled_suites import resolve_pyargs
 
         resolve_pyargs(config)
+    if arguments:
+        _prepare_suites(config)
 
     if config.getoption("htmlpath", default=None):
         from pytest_k8sha.plugin.output.html_page import NAME, PageReference
@@ -66,6 +68,23 @@ def pytest_configure(config: pytest.Config) -> None:
         from pytest_k8sha.plugin.activation import activate
 
         activate(config)
+
+
+def _prepare_suites(config: pytest.Config) -> None:
+    """Prepares the collection of the bundled suites, if they are among the arguments."""
+    start = config.invocation_params.dir
+    files = {argument.partition("::")[0] for argument in config.args}
+    if not any("suites" in (start / file).resolve().parts for file in files):
+        return  # without importing anything
+
+    from pytest_k8sha.plugin.collection import bundled_suites
+
+    if bundled_suites.names_suites(config):
+        from pytest_k8sha.plugin.collection.suite_files import UnselectedFiles
+
+        bundled_suites.resolve_earlier_node_ids(config)
+        bundled_suites.refuse_incomplete_pattern(config)
+        config.pluginmanager.register(UnselectedFiles(config), "k8sha-unselected-files")
 
 
 def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> pytest.Collector | None:

@@ -9,6 +9,7 @@ from collections.abc import Generator
 
 import pytest
 
+from pytest_k8sha.plugin.collection.bundled_suites import suite_of
 from pytest_k8sha.plugin.session import KEY
 
 MANY_OBJECTS = 800_000
@@ -30,7 +31,7 @@ def pytest_runtest_protocol(
     """Frees memory between two test files."""
     outcome = yield
     if nextitem and nextitem.path != item.path and sys.getallocatedblocks() > MANY_OBJECTS:
-        ends_suite = nextitem.path.parent != item.path.parent
+        ends_suite = suite_of(nextitem.path) != suite_of(item.path)
         # Reading the attribute would create the fleet.
         fleet = vars(item.config.stash[KEY]).get("fleet", {})
         if ends_suite:

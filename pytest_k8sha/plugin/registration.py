@@ -12,7 +12,9 @@ import pytest
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.runtime import signals
 from pytest_k8sha.core.runtime.pytest_command import TERMINAL_PLUGIN
+from pytest_k8sha.plugin.collection.earlier_node_ids import EarlierNodeIds
 from pytest_k8sha.plugin.collection.selection import Selection
+from pytest_k8sha.plugin.collection.suite_files import FileOrder
 from pytest_k8sha.plugin.collection.twin_checks import TwinChecks
 from pytest_k8sha.plugin.fixture_support import test_namespaces
 from pytest_k8sha.plugin.fixture_support.chaos_marker import ChaosMarker
@@ -35,6 +37,8 @@ def register(session: Session) -> None:
     manager = session.config.pluginmanager
     manager.register(Signals(session), "k8sha-signals")
     manager.register(Selection(), "k8sha-selection")
+    manager.register(EarlierNodeIds(), "k8sha-earlier-node-ids")
+    manager.register(FileOrder(), "k8sha-file-order")
     manager.register(Verdicts(session), "k8sha-verdicts")
     manager.register(TwinChecks(session), "k8sha-twin-checks")
     manager.register(FaultSearch(session), "k8sha-fault-search")

@@ -244,7 +244,13 @@ class _Merger:
             names = [result.cluster] if result.cluster else run.clusters
             result.on_copy |= any((id(run), name) in self.twins for name in names)
             clusters = sorted((name, self._uid(name, run)) for name in names)
-            identity = (result.check, result.cluster, result.nodeid, result.selection, *clusters)
+            identity = (
+                result.check,
+                result.cluster,
+                result.current_nodeid,
+                result.selection,
+                *clusters,
+            )
             by_identity.setdefault(identity, []).append(entry)
 
         results = [_effective_result(entries) for entries in by_identity.values()]

@@ -15,6 +15,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Annotated, Any
 
+from pytest_k8sha.core import renamed_tests
 from pytest_k8sha.core.errors import LOG
 from pytest_k8sha.core.finding import Finding as RuleFinding
 from pytest_k8sha.core.finding import Location
@@ -218,6 +219,11 @@ class Result:
     def name(self) -> str:
         """The check's id, or the node id of an ordinary test."""
         return self.check or self.nodeid
+
+    @property
+    def current_nodeid(self) -> str:
+        """The node id that its test has in this release. Results of different runs are matched by it."""
+        return renamed_tests.current_node_id(self.check, self.nodeid)
 
     def with_verdict(self, verdict: Verdict) -> list[Finding]:
         """Returns the findings of one verdict."""

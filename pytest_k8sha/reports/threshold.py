@@ -189,7 +189,7 @@ def _compare(
 
 
 def _key(result: Result) -> tuple[str, str, str]:
-    return result.name, result.cluster, result.nodeid
+    return result.name, result.cluster, result.current_nodeid
 
 
 def _counts(*items: tuple[int, str] | tuple[int, str, str]) -> list[str]:

@@ -13,8 +13,10 @@ from pathlib import Path
 from types import FunctionType
 from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast, get_args
 
+from pytest_k8sha.core import renamed_tests
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Impact, Severity
+from pytest_k8sha.core.settings import bundled
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
@@ -212,6 +214,22 @@ def spec_of(function: Any) -> CheckSpec | None:
     return spec if isinstance(spec, CheckSpec) else None
 
 
+def run_order(file: Path) -> Path:
+    """Returns the key by which the test files of a suite are sorted.
+
+    A check sees what the faults before it have changed, so a file that is moved or renamed keeps its position.
+    """
+    return renamed_tests.earlier_path(file)
+
+
+def _place(file: Path) -> str:
+    """Returns ``folder/file.py``, or the path below ``suites/`` for a bundled file."""
+    suites = bundled("suites")
+    if file.resolve().is_relative_to(suites):
+        return file.resolve().relative_to(suites).as_posix()
+    return f"{file.parent.name}/{file.name}"
+
+
 @dataclass
 class Catalogue:
     """The checks of some folders by id, with the mutants that prove each.
@@ -234,7 +252,12 @@ class Catalogue:
         """
         catalogue = cls()
         for folder in folders:
-            for path in sorted(folder.rglob("test_*.py")) if folder.is_dir() else [folder]:
+            if folder.is_dir():
+                paths = sorted(folder.rglob("test_*.py"), key=run_order)
+            else:
+                paths = [renamed_tests.current_path(folder)]
+
+            for path in paths:
                 catalogue._read(path)
         return catalogue
 
@@ -263,5 +286,5 @@ class Catalogue:
 
             self.checks[spec.id] = spec
             self.functions[spec.id] = item
-            self.places[spec.id] = f"{path.parent.name}/{path.name}"
+            self.places[spec.id] = _place(path)
             self.nodes[spec.id] = f"{path}::{attribute}"

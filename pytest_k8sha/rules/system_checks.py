@@ -17,7 +17,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.registry import ExtensionPoint, System, has_third_party_systems, systems
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.rules import index_freshness
-from pytest_k8sha.rules.catalogue import SUITES, CheckSpec, include, spec_of
+from pytest_k8sha.rules.catalogue import SUITES, Catalogue, CheckSpec, include, spec_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.capabilities import Capabilities
@@ -52,6 +52,14 @@ def built_in_nodes(folders: Iterable[Path]) -> dict[str, str]:
             node = f"{suites}/{relative}"
             if node.startswith(prefix):
                 nodes[check_id] = f"{folder}/{node.removeprefix(prefix)}"
+    return nodes
+
+
+def bundled_nodes(suites: Collection[Path]) -> dict[str, str]:
+    """Like `built_in_nodes` for the folders of whole suites, and with the checks of third-party systems."""
+    nodes = built_in_nodes(suites)
+    if has_third_party_systems():
+        nodes |= Catalogue.of(suite / INDEX_FILE for suite in suites).nodes
     return nodes
 
 

@@ -4,5 +4,5 @@ from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.availability.usage import checks as usage
 
 test_containers_are_below_their_limits = include(usage.check_containers)
-test_nodes_and_volumes_have_room = include(usage.check_nodes_and_volumes)
-test_slots_addresses_quotas_and_start_times_have_room = include(usage.check_limits_from_status)
+test_no_node_or_volume_is_nearly_full = include(usage.check_nodes_and_volumes)
+test_pod_slots_addresses_and_quotas_have_headroom = include(usage.check_limits_from_status)

@@ -5,8 +5,8 @@ from pytest_k8sha.suites.failover import addresses
 from pytest_k8sha.systems.external_dns import checks as external_dns
 from pytest_k8sha.systems.metallb import checks as metallb
 
-test_connected_ranges = include(addresses.check_connected_ranges)
-test_cluster_ranges = include(addresses.check_cluster_ranges)
+test_address_ranges_of_connected_clusters_do_not_overlap = include(addresses.check_connected_ranges)
+test_address_ranges_within_a_cluster_do_not_overlap = include(addresses.check_cluster_ranges)
 test_metallb_pools = include(metallb.check_pools)
 test_assigned_addresses = include(addresses.check_assigned_addresses)
 test_dns_records = include(external_dns.check_records)

@@ -29,8 +29,8 @@ def endpoint_replies(
     return endpoints.query_endpoints(fleet_overview, resolved_names)
 
 
-test_names = include(service_dns.check_dns)
-test_health = include(endpoints.judge_health)
-test_latency = include(endpoints.judge_latency)
-test_exports = include(mcs_api.check_exports)
-test_imports = include(mcs_api.check_imports)
+test_each_service_name_resolves_to_a_serving_cluster = include(service_dns.check_dns)
+test_endpoints_respond_with_a_valid_certificate = include(endpoints.judge_health)
+test_endpoints_respond_in_time = include(endpoints.judge_latency)
+test_each_service_export_is_valid = include(mcs_api.check_exports)
+test_each_service_import_lists_the_exporting_clusters = include(mcs_api.check_imports)

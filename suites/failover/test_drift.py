@@ -3,4 +3,4 @@
 from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.failover import fleet_drift
 
-test_drift = include(fleet_drift.check_drift)
+test_shared_objects_are_identical_in_all_clusters = include(fleet_drift.check_drift)

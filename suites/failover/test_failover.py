@@ -63,15 +63,15 @@ def answers_lost(failover: DrillEnvironment) -> Trial:
     return scenarios.lose(failover, cluster_faults.ANSWERS)
 
 
-test_a_cluster_is_lost = include(service_failover.check_cluster_loss)
-test_api_servers_are_lost = include(service_failover.check_api_server_loss)
-test_the_service_is_lost = include(service_failover.check_service_loss)
-test_the_network_is_lost = include(service_failover.check_network_loss)
-test_answers_are_lost = include(service_failover.check_reply_loss)
-test_one_writes = _needs_ledger(include(service_failover.check_fencing))
-test_little_is_lost = _needs_ledger(include(service_failover.check_data_loss))
+test_recovery_from_cluster_loss = include(service_failover.check_cluster_loss)
+test_recovery_from_api_server_loss = include(service_failover.check_api_server_loss)
+test_recovery_from_service_loss = include(service_failover.check_service_loss)
+test_recovery_from_network_loss = include(service_failover.check_network_loss)
+test_recovery_from_a_one_way_partition = include(service_failover.check_reply_loss)
+test_only_one_cluster_accepts_writes = _needs_ledger(include(service_failover.check_fencing))
+test_data_loss_is_within_the_rpo = _needs_ledger(include(service_failover.check_data_loss))
 test_the_failback_keeps_data = _needs_ledger(include(service_failover.check_failback))
-test_errors_are_few = include(service_failover.check_error_rate)
+test_the_error_rate_meets_its_objective = include(service_failover.check_error_rate)
 
 
 @pytest.fixture(scope="session")
@@ -86,7 +86,7 @@ def alerts(failover: DrillEnvironment) -> Alerts:
 
 
 test_alerts_can_fire = include(alertmanager.check_alert_rules)
-test_somebody_is_told = include(alertmanager.check_notifications)
+test_an_alert_arrives_in_time = include(alertmanager.check_notifications)
 
 
 @pytest.fixture(scope="session")
@@ -96,7 +96,7 @@ def switched(failover: DrillEnvironment) -> Trial:
     return scenarios.planned_switch(failover, "switch")
 
 
-test_no_switch_to_a_sick_cluster = include(switchover.check_unhealthy_target)
-test_a_switch_comes_about = include(switchover.check_switchover)
-test_a_drain_comes_about = include(switchover.check_drain)
-test_no_ping_pong = include(switchover.check_flapping)
+test_a_switchover_to_an_unhealthy_cluster_is_refused = include(switchover.check_unhealthy_target)
+test_a_planned_switchover_finishes_in_time = include(switchover.check_switchover)
+test_a_drained_cluster_serves_no_requests = include(switchover.check_drain)
+test_a_flapping_network_causes_at_most_one_failover = include(switchover.check_flapping)

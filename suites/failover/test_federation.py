@@ -19,10 +19,10 @@ def member_loss(federation_engine: FederationEngine) -> federation_trials.Member
     return federation_trials.lose_member(federation_engine)
 
 
-test_placement = include(federation_trials.check_placement)
-test_weights = include(federation_trials.check_weights)
-test_drift = include(federation_trials.check_drift)
-test_discovery = include(federation_trials.check_discovery)
+test_objects_reach_the_chosen_clusters = include(federation_trials.check_placement)
+test_replicas_are_divided_by_cluster_weight = include(federation_trials.check_weights)
+test_a_direct_change_in_a_member_is_reverted = include(federation_trials.check_drift)
+test_exported_services_have_endpoints_in_other_clusters = include(federation_trials.check_discovery)
 test_member_loss = include(federation_trials.check_member_loss)
 test_member_return = include(federation_trials.check_member_return)
 test_hub_loss = include(federation_trials.check_hub_loss)

@@ -28,7 +28,7 @@ def propagation_trial(
         yield seen
 
 
-test_arrival = include(propagation.judge_arrival)
-test_exactness = include(propagation.judge_exactness)
-test_steadiness = include(propagation.judge_steadiness)
-test_removal = include(propagation.check_removal)
+test_a_change_reaches_every_cluster_in_time = include(propagation.judge_arrival)
+test_each_cluster_has_exactly_its_declared_objects = include(propagation.judge_exactness)
+test_no_controller_reverts_a_change = include(propagation.judge_steadiness)
+test_a_deletion_reaches_every_cluster_in_time = include(propagation.check_removal)

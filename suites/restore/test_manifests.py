@@ -3,7 +3,7 @@
 from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.restore import manifests
 
-test_a_backup_reads = include(manifests.check_readable)
+test_a_backup_is_readable = include(manifests.check_readable)
 test_every_object_is_accepted = include(manifests.check_accepted)
 test_a_backup_is_complete = include(manifests.check_complete)
 test_a_backup_restores = include(manifests.check_restores)

@@ -3,7 +3,7 @@
 from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.systems.s3 import checks as s3
 
-test_the_newest_backup_is_young = include(s3.check_backup_age)
-test_the_newest_backup_is_no_stump = include(s3.check_size)
-test_backups_are_kept = include(s3.check_retention)
+test_the_newest_backup_is_recent = include(s3.check_backup_age)
+test_the_newest_backup_has_the_usual_size = include(s3.check_size)
+test_backups_cover_the_retention_period = include(s3.check_retention)
 test_backups_are_protected = include(s3.check_protection)

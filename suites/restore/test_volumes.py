@@ -7,5 +7,5 @@ from pytest_k8sha.systems.csi_snapshots import trial_restore as csi_snapshots_tr
 
 test_backups_cover_every_claim = include(coverage.check_coverage)
 test_snapshots_are_usable = include(csi_snapshots_snapshots.check_snapshots)
-test_restored_claims_are_equal = include(volumes.check_restored_claims)
+test_restored_claims_have_the_files_of_their_source = include(volumes.check_restored_claims)
 test_snapshots_restore = include(csi_snapshots_trial_restore.check_snapshots_restore)

@@ -437,7 +437,9 @@ class Rig:
         return results, done.stdout + done.stderr, done.code
 
     def of_suite(self, suite: str) -> list[str]:
-        return [check for check, node in self.nodes.items() if Path(node).parts[-2] == suite]
+        return [
+            check for check, node in self.nodes.items() if Path(node).is_relative_to(SUITES / suite)
+        ]
 
     @cached_property
     def nodes(self) -> dict[str, str]:

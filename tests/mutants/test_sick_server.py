@@ -73,7 +73,7 @@ def functions() -> dict[str, tuple[CheckSpec, Any]]:
     import importlib.util
 
     found = {}
-    for path in sorted((ROOT / "suites" / "tenancy").glob("test_*.py")):
+    for path in sorted((ROOT / "suites" / "tenancy").rglob("test_*.py")):
         loader = importlib.util.spec_from_file_location(f"sick_{path.stem}", path)
         assert loader
         assert loader.loader

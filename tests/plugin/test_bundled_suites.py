@@ -57,6 +57,13 @@ def check_ids(items):
     return {spec_of(item.obj).id for item in items if spec_of(item.obj)}
 
 
+def files_with_checks(inner, *arguments):
+    """Returns the names of the files from which pytest collects checks, before it deselects any."""
+    run = inner.pytester.inline_run("--co", *arguments)
+    items = [call.item for call in run.getcalls("pytest_itemcollected")]
+    return {item.path.name for item in items if spec_of(item.obj)}
+
+
 def cluster_of(inner, *arguments):
     """Returns the description of the only cluster of a run."""
     session = activate(inner.pytester.parseconfigure(*arguments))
@@ -93,6 +100,43 @@ def test_the_marker_of_a_suite_selects_its_checks_and_scenarios(inner):
     assert {item.nodeid for item in marked} == {item.nodeid for item in collect(inner, TENANCY)}
 
 
+@pytest.mark.parametrize(
+    ("expression", "files"),
+    [
+        ("TEN-TOK-001", {"test_token.py"}),
+        ("ten-tok and local or RST-WFL-001", {"test_token.py", "test_workflows.py"}),
+    ],
+)
+def test_check_ids_collect_only_their_files(inner, expression, files):
+    assert files_with_checks(inner, bundled("suites"), "-k", expression) == files
+
+
+@pytest.mark.parametrize(
+    "expression", ["not TEN-TOK-001", "TEN-TOK-001 or quota", "TEN-TOK-001 and x or(quota)"]
+)
+def test_an_expression_with_a_check_id_can_select_other_files(inner, expression):
+    assert "TEN-QUO-001" in check_ids(collect(inner, TENANCY, "-k", expression))
+
+
+def test_a_file_is_not_collected_if_all_of_its_checks_are_skipped(inner, tmp_path):
+    selection = select(["tenancy"], skip=["TEN-TOK", "TEN-QUO-001"])
+    command = pytest_process.command_line(tmp_path, selection)
+    options = [word for word in command if word.startswith(("--deselect", "--rootdir"))]
+
+    files = files_with_checks(inner, TENANCY, *options)
+
+    assert "test_token.py" not in files
+    assert "test_quota.py" in files
+
+
+def test_a_check_that_is_not_evaluated_is_reported_at_its_code(inner):
+    run = inner.pytester.inline_run(TENANCY, "-k=TEN-VOL-001", "--k8sha-impact=observe")
+
+    _, (skipped,), _ = run.listoutcomes()
+    path, line, _ = skipped.longrepr
+    assert "TEN-VOL-001" in Path(path).read_text().splitlines()[line]
+
+
 def test_pyargs_collects_all_suites_beside_a_file_of_the_same_name(inner):
     own_file = inner.pytester.makepyfile(test_network="def test_own(): ...")
 
@@ -103,7 +147,7 @@ def test_pyargs_collects_all_suites_beside_a_file_of_the_same_name(inner):
 
 
 def test_pyargs_takes_a_single_test(inner):
-    name = "pytest_k8sha.suites.tenancy.test_access::test_no_rights_at_cluster_scope"
+    name = "pytest_k8sha.suites.tenancy.rbac.test_access::test_no_rights_at_cluster_scope"
 
     assert check_ids(collect(inner, "--pyargs", name)) == {"TEN-ACC-002"}
 
@@ -122,7 +166,7 @@ def test_the_suites_get_the_example_cluster(inner):
 
 
 @pytest.mark.parametrize(
-    ("path", "members"), [("", 3), ("availability/test_etcd.py", 3), ("restore", 1)]
+    ("path", "members"), [("", 3), ("availability/control_plane/test_etcd.py", 3), ("restore", 1)]
 )
 def test_only_the_availability_suite_gets_three_members(inner, path, members):
     cluster = cluster_of(inner, bundled("suites", path))

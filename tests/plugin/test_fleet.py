@@ -49,7 +49,7 @@ def test_a_context_that_waits_for_a_login_or_does_not_exist_is_reported_and_the_
         orders[1].replace("=west=", "=gone=").replace(":login", ":nope"),
         str(SUITE),
         "-k",
-        "answers or nodes",
+        "FLT-API-001 or FLT-NOD-001",
     )
     answers = {
         f["subject"]: (f["verdict"], f["seen"]) for f in real.results()["FLT-API-001"]["findings"]

@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from pytest_k8sha.core import renamed_tests
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.core.registry import has_third_party_systems
 from pytest_k8sha.core.settings import bundled
@@ -67,8 +68,9 @@ def select(
             selection.paths.append(str(suite_paths[argument]))
         elif ID_PATTERN.fullmatch(argument) or _GROUP.fullmatch(argument):
             ids.append(argument)
-        elif Path(argument.partition("::")[0]).exists():
-            selection.paths.append(argument)
+        elif renamed_tests.current_path(Path(argument.partition("::")[0])).exists():
+            current = renamed_tests.current_argument(argument, Path.cwd(), bundled("suites"))
+            selection.paths.append(current)
             selection.bundled = False
         else:
             raise UsageError(
@@ -93,10 +95,10 @@ def select(
 def _nodes(ids: Iterable[str], selection: Selection) -> list[str]:
     """Returns the node ids of the checks and groups. Raises `UsageError` for an id that is in none of the paths."""
     from pytest_k8sha.rules.catalogue import Catalogue
-    from pytest_k8sha.rules.system_checks import built_in_nodes
+    from pytest_k8sha.rules.system_checks import bundled_nodes
 
     paths = [Path(path.partition("::")[0]) for path in selection.paths]
-    nodes = built_in_nodes(paths) if selection.built_in else Catalogue.of(paths).nodes
+    nodes = bundled_nodes(paths) if selection.bundled else Catalogue.of(paths).nodes
 
     checks = []
     for reference in ids:

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime, time, timedelta
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core import renamed_tests
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.continuity.history import (
@@ -179,11 +180,13 @@ def _by_check(criteria: Criteria, earliest: datetime, history: History) -> Proof
         results = sorted(
             _results(history, criteria.check, cluster), key=lambda result: result[0]["time"]
         )
-        newest = {
-            str(line["data"].get("nodeid")).rpartition("::")[2]: (line, record)
-            for line, record in results
-            if line["time"] > since
-        }
+        newest = {}
+        for line, record in results:
+            if line["time"] > since:
+                recorded = str(line["data"].get("nodeid"))
+                node_id = renamed_tests.current_node_id(criteria.check, recorded)
+                newest[node_id.rpartition("::")[2]] = line, record
+
         if not newest:
             raise Inconclusive(
                 f"{criteria.check} has no result for {cluster} since {earliest:%Y-%m-%d %H:%M %Z}"

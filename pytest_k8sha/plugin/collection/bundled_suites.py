@@ -6,10 +6,13 @@ from pathlib import Path
 
 import pytest
 
+from pytest_k8sha.core import renamed_tests
 from pytest_k8sha.core.settings import bundled
 
 PACKAGE = "pytest_k8sha.suites"
 """The name of the suites for ``--pyargs``. This package has the code of the checks, and no test files."""
+_INSTALLED = "pytest_k8sha._data.suites"
+"""The package that has the test files in a wheel."""
 
 
 def resolve_pyargs(config: pytest.Config) -> None:
@@ -19,12 +22,13 @@ def resolve_pyargs(config: pytest.Config) -> None:
 
 def _resolve(argument: str) -> str:
     module, separator, test = argument.partition("::")
+    module = module.replace(_INSTALLED, PACKAGE)
     if module != PACKAGE and not module.startswith(f"{PACKAGE}."):
         return argument
 
     names = module.removeprefix(PACKAGE).split(".")
     folder = bundled("suites").joinpath(*names)
-    for path in (folder, folder.with_suffix(".py")):
+    for path in (folder, renamed_tests.current_path(folder.with_suffix(".py"))):
         if path.exists():
             return f"{path}{separator}{test}"
 
@@ -33,6 +37,43 @@ def _resolve(argument: str) -> str:
         f"not a bundled suite or one of its test files: {module!r}; "
         f"use {PACKAGE}.SUITE, where SUITE is one of {', '.join(suites)}"
     )
+
+
+def resolve_earlier_node_ids(config: pytest.Config) -> None:
+    """Replaces each argument that names a bundled test or file as an earlier release did."""
+    start = config.invocation_params.dir
+    suites = bundled("suites")
+    current = [renamed_tests.current_argument(argument, start, suites) for argument in config.args]
+    if current != config.args:
+        config.args = list(dict.fromkeys(current))  # a test can be there under both names
+
+
+def refuse_incomplete_pattern(config: pytest.Config) -> None:
+    """Raises `pytest.UsageError` for what a shell makes of ``SUITE/test_*.py``, if the suite has packages.
+
+    In earlier releases that was the whole suite. Such a run could now pass without most of its checks.
+    """
+    paths = set(_paths(config))
+    suites = {path.parent for path in paths if path.parent.parent == bundled("suites")}
+    for suite in sorted(suites):
+        named = {path for path in paths if path.is_relative_to(suite)}
+        if named == set(suite.glob("test_*.py")) and any(suite.glob("*/test_*.py")):
+            raise pytest.UsageError(
+                f"{suite}/test_*.py omits the checks in the subfolders of this suite; "
+                f"name the folder {suite} instead, and select tests with -k"
+            )
+
+
+def suite_of(file: Path) -> str:
+    """Returns the bundled suite that has a test file; empty for any other file."""
+    suites = bundled("suites")
+    path = file.resolve()
+    return path.relative_to(suites).parts[0] if path.is_relative_to(suites) else ""
+
+
+def names_suites(config: pytest.Config) -> bool:
+    """Returns whether one of pytest's arguments is in the bundled suites."""
+    return any(path.is_relative_to(bundled("suites")) for path in _paths(config))
 
 
 def runs_only_suites(config: pytest.Config) -> bool:

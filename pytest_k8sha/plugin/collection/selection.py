@@ -1,7 +1,7 @@
 """Lets ``-m`` select by suite, impact and severity, and ``-k`` by check id.
 
 A test gets only the markers and keywords that these options name, because ``-k`` matches any part of them. Otherwise
-``-k disrupt``, meant for disruption budgets, would select every check that injects faults.
+``-k low``, meant for a test of workflows, would select every check of low severity.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.plugin.collection.bundled_suites import suite_of
 from pytest_k8sha.plugin.item_state import case_of
 from pytest_k8sha.plugin.options import SELECTION_MARKERS
 
@@ -54,7 +54,7 @@ def _markers_of(case: Case) -> set[str]:
         markers.add(str(case.needs.impact))
 
     # A scenario belongs to the suite of its folder.
-    folder = case.item.path.resolve().parent
-    if folder.parent == bundled("suites"):
-        markers.add(folder.name)
+    suite = suite_of(case.item.path)
+    if suite:
+        markers.add(suite)
     return markers

@@ -23,6 +23,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.plugin.collection import twin_checks
+from pytest_k8sha.plugin.collection.bundled_suites import suite_of
 from pytest_k8sha.plugin.collection.requirements import require_of_cluster, unfit_for
 from pytest_k8sha.plugin.fixture_support.fixture_helpers import fresh_namespace
 from pytest_k8sha.plugin.item_state import Needs, judge_of
@@ -58,7 +59,7 @@ def find(check_id: str) -> Check:
     """Loads a built-in or third-party check with its fixtures. Raises `UsageError` with similar ids."""
     path = _test_file(str(check_id))
     definitions = runpy.run_path(str(path))
-    conftest = path.with_name("conftest.py")
+    conftest = bundled("suites", suite_of(path)) / "conftest.py"
     if conftest.exists():
         # As in pytest, a fixture of the test file overrides one of conftest.py.
         definitions = runpy.run_path(str(conftest)) | definitions

@@ -37,9 +37,19 @@ class Body:
         self.reprcrash = reprcrash
 
     @classmethod
-    def of(cls, data: Mapping[str, Any], text: str) -> Body:
-        """Returns the body for a result, given as its record line, with the text from `compose`."""
-        return cls(text, Crash(data["nodeid"].split("::")[0], 0, cls.message(data)))
+    def of(
+        cls, data: Mapping[str, Any], text: str, location: tuple[str, int | None, str] | None = None
+    ) -> Body:
+        """Returns the body for a result, given as its record line, with the text from `compose`.
+
+        ``location`` is that of pytest's report, which leads to the code of the check.
+        """
+        if location is None:
+            return cls(text, Crash(data["nodeid"].split("::")[0], 0, cls.message(data)))
+
+        path, index, _ = location
+        line = (index or 0) + 1  # pytest counts from 0
+        return cls(text, Crash(path, line, cls.message(data)))
 
     @classmethod
     def plain(cls, nodeid: str, text: str) -> Body:

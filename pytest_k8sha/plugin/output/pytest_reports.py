@@ -38,9 +38,10 @@ def set_outcome(
         return
 
     if verdict is Verdict.NOT_EVALUATED:
-        line = (case.item.location[1] or 0) + 1  # a location counts from 0
+        path, index, _ = case.item.reportinfo()
+        line = (index or 0) + 1  # pytest counts from 0
         report.outcome = "skipped"
-        report.longrepr = (str(case.item.path), line, f"Skipped: {result['reason']}")
+        report.longrepr = (str(path), line, f"Skipped: {result['reason']}")
     elif not case.judged:
         _clean_failure(session, report, result, error)
     elif verdict is Verdict.PASSED:
@@ -54,7 +55,7 @@ def set_outcome(
 
         text = compose(result, session.output_mask()(traceback))
         report.outcome = "failed"
-        report.longrepr = Body.of(result, text)  # type: ignore[assignment]
+        report.longrepr = Body.of(result, text, report.location)  # type: ignore[assignment]
 
 
 def _clean_failure(
@@ -63,7 +64,7 @@ def _clean_failure(
     """Makes the failure of an ordinary test readable, if one of our errors caused it."""
     if isinstance(error, Inconclusive) and report.when == "setup" and not session.options.traceback:
         # A traceback inside the plugin does not help the user.
-        report.longrepr = Body.of(result, result["reason"])  # type: ignore[assignment]
+        report.longrepr = Body.of(result, result["reason"], report.location)  # type: ignore[assignment]
     elif isinstance(error, K8shaError):  # it can quote logs and events of the cluster
         mask_report(report, printable)
 

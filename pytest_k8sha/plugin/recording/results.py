@@ -108,7 +108,7 @@ class Results:
             if unusable:
                 report.longrepr = Body.plain(report.nodeid, report.longrepr)  # type: ignore[assignment]
             elif data is not None:
-                report.longrepr = Body.of(data, report.longrepr)  # type: ignore[assignment]
+                report.longrepr = Body.of(data, report.longrepr, report.location)  # type: ignore[assignment]
 
         if data is None:
             if report.when == "call" and report.outcome != "skipped":

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core import renamed_tests
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.reason_code import ReasonCode
 from pytest_k8sha.reports import copies, summary
@@ -155,7 +156,7 @@ class Notices:
         for run in self.model.runs:
             selected.update(_test_name(arg) for arg in run.argv if not arg.startswith("-"))
         selected.discard("")
-        return [r for r in results if not r.check or _test_name(r.nodeid) in selected]
+        return [r for r in results if not r.check or selected & _test_names(r)]
 
     def leftovers(self) -> list[str]:
         """Returns a line for each object that the run could not remove."""
@@ -175,6 +176,12 @@ def _ran_to_end(result: Result) -> bool:
 
 def _and_more(count: int) -> str:
     return f" (and {count:,} more)" if count else ""
+
+
+def _test_names(result: Result) -> set[str]:
+    """Returns the names by which a command line can have selected a result."""
+    earlier = renamed_tests.earlier_node_id(result.check, result.nodeid)
+    return {_test_name(result.nodeid), _test_name(earlier)}
 
 
 def _test_name(nodeid: str) -> str:

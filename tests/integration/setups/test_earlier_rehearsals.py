@@ -66,7 +66,7 @@ def test_the_earlier_calls_rehearse_patches(lab, pytester, monkeypatch):
     result = pytester.runpytest_subprocess(
         checks,
         program,
-        "-k=test_all_nodes_can_be_drained or test_budgets_can_be_kept or test_program",
+        "-k=test_all_nodes_can_be_drained or test_each_pdb_allows_an_eviction or test_program",
         "--k8sha-cluster=prod=context:lab",
         "--k8sha-whatif",
         "--k8sha-record=record.jsonl",

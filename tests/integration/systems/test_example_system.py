@@ -92,9 +92,14 @@ def test_pytest_passes_the_good_manifest_and_absent_systems_cost_nothing(
         tmp_path / "alone",
         tmp_path / "mixed",
     )
-    stateful, restore = example.with_name("test_stateful.py"), bundled("suites", "restore")
+    stateful = bundled("suites", "availability", "stateful", "test_stateful.py")
+    restore = bundled("suites", "restore")
     completed = run_pytest(
-        home, example, f"{stateful}::test_minio_is_whole", f"--k8sha-out={alone}", "-rs"
+        home,
+        example,
+        f"{stateful}::test_minio_is_redundant_and_healthy",
+        f"--k8sha-out={alone}",
+        "-rs",
     )
     assert (completed.code, "1 passed, 1 not evaluated" in completed.stdout) == (0, True), (
         completed.stdout

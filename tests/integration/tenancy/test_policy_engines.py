@@ -28,7 +28,7 @@ from pytest_k8sha.rules.tenancy.tenant import Tenant
 from tests.integration.helpers import policy_engines
 from tests.integration.helpers.local_clusters import make, provider_in
 
-SUITE = bundled("suites", "tenancy", "test_policies.py")
+SUITE = bundled("suites", "tenancy", "admission/test_policies.py")
 FUNCTIONS = runpy.run_path(str(SUITE))
 CHECKS = {
     check[-3:]: FUNCTIONS[node.rpartition("::")[2]]

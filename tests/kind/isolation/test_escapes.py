@@ -42,18 +42,12 @@ from tests.matrix import Matrix
 
 MUTANTS = mutants.load([bundled("fixtures", "mutants", "escapes")])
 FILES = (
-    "token",
-    "reach",
-    "mounts",
-    "reserved",
-    "images",
-    "view",
-    "volumes",
-    "preempt",
-    "noise",
-    "kubelet",
+    "pod_isolation",
+    "admission/test_reserved_nodes.py",
+    "fair_share/test_preemption.py",
+    "fair_share/test_noisy_neighbour.py",
 )
-SUITE = Catalogue.of([bundled("suites", "tenancy") / f"test_{name}.py" for name in FILES]).checks
+SUITE = Catalogue.of([bundled("suites", "tenancy", name) for name in FILES]).checks
 SLO = 2.0
 """Seconds; the machine is small, and other things run on it."""
 

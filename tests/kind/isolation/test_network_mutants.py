@@ -54,7 +54,7 @@ EVERY: dict[str, Callable[[Judge, Survey], None]] = {
     "TEN-NET-014": judge_alone,
 }
 GOOD = bundled("fixtures", "tenants", "good")
-SUITE = Catalogue.of([bundled("suites", "tenancy") / "test_network.py"]).checks
+SUITE = Catalogue.of([bundled("suites", "tenancy") / "network_isolation/test_network.py"]).checks
 BATCH = 8
 """Mutants of one survey: their probes must find room on two small nodes."""
 

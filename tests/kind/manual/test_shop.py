@@ -55,9 +55,7 @@ def test_packets_cross_tenants_only_where_the_policies_allow_it(team):
     tenants.append({"name": "isolated", "template": template})
     cluster = {"provider": "kind", "metadata_service": "none", "tenants": tenants}
     (folder / "fleet.yaml").write_text(yaml.safe_dump({"clusters": {"dev": cluster}}))
-    check = (
-        f"{bundled('suites', 'tenancy', 'test_network.py')}::test_tenants_do_not_reach_each_other"
-    )
+    check = f"{bundled('suites', 'tenancy', 'network_isolation/test_network.py')}::test_tenants_do_not_reach_each_other"
     (result,) = team.results(f"pytest {check} --k8sha-fleet fleet.yaml || [ $? = 1 ]")
     verdicts = {}
     for finding in result["findings"]:

@@ -71,7 +71,10 @@ def test_nothing_heavy_is_imported_to_answer_at_once() -> None:
 
 def test_a_bundled_run_does_not_tarry(tmp_path: Path) -> None:
     """Its pytest imports no Hypothesis to say goodbye, and leaves what it imported to the end of the process."""
-    ini, suite = tmp_path / "pytest.ini", bundled("suites", "availability", "test_budgets.py")
+    ini, suite = (
+        tmp_path / "pytest.ini",
+        bundled("suites", "availability", "workloads/test_budgets.py"),
+    )
     ini.write_text(INI.format(cache=tmp_path / "cache", quiet=QUIET))
     argv = ["-c", str(ini), f"--rootdir={suite.parent}", "--collect-only", "-q", str(suite)]
     code = (

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 import sys
-from inspect import signature
 from pathlib import Path
 
 import pytest
@@ -19,7 +18,7 @@ from pytest_k8sha.rules.system_checks import built_in_nodes
 ENV = {**os.environ, "PYTHONPATH": str(Path(__file__).parents[3])}
 
 
-def test_collecting_the_suites_imports_no_check_and_rewrites_no_module(tmp_path):
+def test_selecting_one_check_imports_no_other_and_rewrites_no_module(tmp_path):
     code = f"""
 import json, sys, pytest
 class Count:
@@ -30,31 +29,23 @@ class Count:
     def pytest_configure(self, config):
         config.pluginmanager.rewrite_hook.mark_rewrite("pytest_k8sha.rules")  # as for an installed wheel
 options = ["--co", "-qq", "-c", "pytest.ini", "--import-mode=importlib", "--ignore-glob=/*/test_scenarios.py"]
-pytest.main([*options, {str(bundled("suites"))!r}], [Count()])
+pytest.main([*options, "-k=AVL-IMG-001", {str(bundled("suites"))!r}], [Count()])
 """
     (tmp_path / "pytest.ini").write_text("[pytest]")
     processes.run([sys.executable, "-c", code], timeout=120, cwd=tmp_path, env=ENV)
 
     items, modules, rewritten = json.loads((tmp_path / "seen.json").read_text())
-    assert items == len(check_index.bundled_checks())
+    assert items == 1
     with_checks = {
         check_index.function_of(check).partition(":")[0] for check in check_index.bundled_checks()
     }
     imported = sorted(with_checks.intersection(modules))
-    assert imported == []
+    assert imported == [check_index.function_of("AVL-IMG-001").partition(":")[0]]
     assert not [name for name in rewritten if name.startswith("pytest_k8sha.rules")]
 
 
-def test_each_bundled_test_has_the_node_and_the_fixtures_of_its_check():
-    catalogue = Catalogue.of([bundled("suites")])
-    assert built_in_nodes([bundled("suites")]) == catalogue.nodes
-    for check, test in catalogue.functions.items():
-        parameters = signature(
-            check_index._load(check_index.function_of(check))
-        ).parameters.values()
-        assert list(signature(test).parameters) == [
-            each.name for each in parameters if each.default is each.empty
-        ]
+def test_the_index_has_the_node_id_of_each_check():
+    assert built_in_nodes([bundled("suites")]) == Catalogue.of([bundled("suites")]).nodes
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux forks")

@@ -90,3 +90,9 @@ def test_a_remedy_is_printed_once() -> None:
         (first + second).count(text) for text in ("fence-it", "other-advice", "in-general")
     ] == [1, 1, 1]
     assert second.count("TST-BOD-001 s1") == 2
+
+
+def test_a_failure_is_located_at_the_code_of_its_check() -> None:
+    crash = Body.of(result(), "text", ("rules/budgets.py", 41, "test_a")).reprcrash
+
+    assert (crash.path, crash.lineno) == ("rules/budgets.py", 42)

@@ -254,7 +254,7 @@ def test_two_writers_are_reported_whatever_else_can_be_tried() -> None:
             return one
 
         judge = Judge()
-        suite["test_one_writes"](SimpleNamespace(getfixturevalue=find), judge)
+        suite["test_only_one_cluster_accepts_writes"](SimpleNamespace(getfixturevalue=find), judge)
         return judge.conclude()
 
     assert {"workload_lost", "path_lost", "answers_lost"} <= suite.keys()

@@ -1,0 +1,4 @@
+"""StatefulSets, databases, volumes and storage systems.
+
+Start with ``test_stateful.py``.
+"""

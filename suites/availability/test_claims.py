@@ -1,7 +1,0 @@
-"""PersistentVolumeClaims are bound, and their data is available to the next pod."""
-
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.availability.stateful import data_persistence, volume_provisioning
-
-test_claims_are_bound_and_kept = include(volume_provisioning.check_claims)
-test_data_outlive_their_pod = include(data_persistence.check_data_persistence)

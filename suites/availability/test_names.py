@@ -1,8 +1,0 @@
-"""The cluster DNS: the placement of its pods, and whether queries succeed when a pod or a node is lost."""
-
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.availability.networking import cluster_dns
-
-test_names_are_served_on_two_nodes = include(cluster_dns.judge_places)
-test_names_are_found_without_one_pod = include(cluster_dns.check_pod_loss)
-test_names_are_found_without_one_node = include(cluster_dns.check_node_loss)

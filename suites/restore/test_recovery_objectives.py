@@ -1,0 +1,9 @@
+"""The objectives of the BIA file: consistent, feasible with the recovery strategies, and met by measurements."""
+
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.restore import bia
+
+test_no_rto_is_shorter_than_that_of_a_dependency = include(bia.check_real_dependencies)
+test_recovery_strategies_can_meet_the_objectives = include(bia.check_strategies)
+test_measured_recoveries_meet_the_objectives = include(bia.check_measured_recoveries)
+test_availability_meets_its_objective = include(bia.check_availability)

@@ -1,0 +1,7 @@
+"""The intentions of Consul. Read-only."""
+
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.systems.consul import checks as consul
+
+test_consul_intentions = include(consul.check_intentions)
+test_no_consul_intention_allows_all_traffic = include(consul.check_wildcard)

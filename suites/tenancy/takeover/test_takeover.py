@@ -1,0 +1,13 @@
+"""No user of a tenant can take over a namespace, or the traffic of another tenant's service."""
+
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.suites.tenancy.takeover import hijacking, ingresses, services
+
+test_tenants_cannot_change_namespace_labels = include(hijacking.judge_metadata)
+test_tenants_cannot_create_or_delete_namespaces = include(hijacking.judge_lifecycle)
+test_tenants_cannot_write_endpoints = include(hijacking.judge_endpoints)
+test_tenants_cannot_write_endpoint_slices = include(hijacking.judge_slices)
+test_no_external_ips = include(services.judge_external_ips)
+test_no_external_name_points_into_the_cluster = include(services.judge_external_names)
+test_no_ingress_serves_the_host_of_another_tenant = include(ingresses.judge_hosts)
+test_node_ports_and_load_balancers_need_a_quota = include(services.judge_openings)

@@ -1,7 +1,0 @@
-"""The intentions of Consul. Read-only."""
-
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.systems.consul import checks as consul
-
-test_consul_intentions = include(consul.check_intentions)
-test_consul_wildcard = include(consul.check_wildcard)
