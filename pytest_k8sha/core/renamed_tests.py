@@ -38,7 +38,7 @@ def renames() -> dict[str, Rename]:
 
 @cache
 def moved_files() -> dict[str, str]:
-    """Returns the current path of each test file that has moved, by its earlier one. Both are relative to ``suites/``."""
+    """Returns the current path of each moved test file, by its earlier one. Both are relative to ``suites/``."""
     return {
         earlier.file: current.file
         for earlier, current in renames().values()

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
+from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.plugin import memory
 from pytest_k8sha.plugin.session import KEY
 
@@ -24,7 +24,7 @@ def test_a_report_loses_its_findings_and_other_plugins_keep_theirs() -> None:
     ("following", "many", "releases"),
     [
         ("a/test_one.py", 0, 0),
-        ("a/test_two.py", 0, 0),
+        ("a/package/test_two.py", 0, 0),
         ("b/test_one.py", 0, 1),
         ("b/test_one.py", 10**12, 0),
     ],
@@ -36,7 +36,8 @@ def test_only_a_large_process_releases_results_and_only_after_a_suite(
     cluster = SimpleNamespace(snapshot=SimpleNamespace(release=lambda: released.append(True)))
     config = SimpleNamespace(stash={KEY: SimpleNamespace(fleet={"a": cluster})})
     items: Any = [
-        SimpleNamespace(path=Path(path), config=config) for path in ("a/test_one.py", following)
+        SimpleNamespace(path=bundled("suites") / path, config=config)
+        for path in ("a/test_one.py", following)
     ]
     monkeypatch.setattr(memory, "MANY_OBJECTS", many)
     list(memory.pytest_runtest_protocol(*items))

@@ -178,6 +178,31 @@ def test_a_check_closes_when_it_has_passed_on_each_cluster() -> None:
     assert bcp("check", "--records", "k8sha-out").exit_code == 0
 
 
+def test_a_pass_replaces_a_failure_under_the_earlier_name_of_the_test() -> None:
+    criteria = "\n        verify_by: {check: AVL-SPR-001, clusters: [eu]}\n\n"
+    FILE.write_text(CONFIG_MAP.replace("\n\n", criteria))
+    nights = [
+        (7, "failed", "test_placement.py::test_spread_is_asked_for"),
+        (
+            8,
+            "passed",
+            "workloads/test_placement.py::test_replicas_have_a_required_spread_constraint",
+        ),
+    ]
+    for day, verdict, test in nights:
+        result = {"check": "AVL-SPR-001", "cluster": "eu", "verdict": verdict}
+        with patch.object(clock, "wall", return_value=datetime(2025, 3, day, 2, tzinfo=UTC)):
+            with Record(Path(f"k8sha-out/record-{day}.jsonl"), "run") as record:
+                record.append("run.start")
+                record.append("cluster", {"name": "eu", "uid": "eu", "made": False})
+                record.append("result", result | {"nodeid": f"suites/availability/{test}[eu]"})
+                record.append("run.end")
+
+    bcp("update")
+
+    assert statuses() == ["completed"]
+
+
 def test_drills_that_end_together_lose_no_improvement() -> None:
     """Each gets an id of its own, also a drill whose name YAML would read as false."""
     names = ["no", "b", "c"]
