@@ -16,7 +16,7 @@ from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.provisioner import ClusterProvisioner
 from pytest_k8sha.clusters.run import RunFolder
-from pytest_k8sha.clusters.spec import ClusterOrder
+from pytest_k8sha.clusters.spec import ClusterSpec
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.disaster_recovery.backup.manifests import backup, completeness
@@ -88,7 +88,7 @@ class Bench:
 
     def cluster(self, name: str, **options: Any) -> Cluster:
         keeper = ClusterProvisioner(Settings.from_environment(), self._registry, lambda _: None)
-        order = ClusterOrder.model_validate({"provider": "local", "nodes": 1, **options})
+        order = ClusterSpec.model_validate({"provider": "local", "nodes": 1, **options})
         self._made.append(keeper.further(self._run, name, order))
         return Cluster(
             self._made[-1],

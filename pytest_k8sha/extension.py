@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.changes import PackageFormat as PackageFormat
     from pytest_k8sha.clusters.kube.discovery import Kind as Kind
     from pytest_k8sha.clusters.providers.base import Provider as Provider
-    from pytest_k8sha.clusters.spec import TenantOrder as TenantOrder
+    from pytest_k8sha.clusters.spec import TenantSpec as TenantSpec
     from pytest_k8sha.clusters.usage.support import UsageSupport
     from pytest_k8sha.core.add_ons import DriftRule as DriftRule
     from pytest_k8sha.core.add_ons import ExemptingAnnotation as ExemptingAnnotation
@@ -172,6 +172,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.suites.restore.volumes import ClaimSource
 
     Outcome = WriteOutcome
+    TenantOrder = TenantSpec
     begin_fault = begin
     end_fault = end
 
@@ -191,7 +192,8 @@ _EXPORTS = {
     "Object": "core.kubernetes.objects:Object",
     "selects": "core.kubernetes.selectors:selects",
     "Provider": "clusters.providers.base:Provider",
-    "TenantOrder": "clusters.spec:TenantOrder",
+    "TenantSpec": "clusters.spec:TenantSpec",
+    "TenantOrder": "clusters.spec:TenantSpec",  # its earlier name
     "UndoHandler": "clusters.cleanup.undo:UndoHandler",
     "begin_fault": "clusters.cleanup.undo:begin",
     "end_fault": "clusters.cleanup.undo:end",

@@ -8,7 +8,7 @@ import click
 
 from pytest_k8sha.cli.app import COMMANDS, GROUPS, app
 from pytest_k8sha.clusters.providers.registry import Registry
-from pytest_k8sha.clusters.spec import ClusterOrder, TenantOrder
+from pytest_k8sha.clusters.spec import ClusterSpec, TenantSpec
 from pytest_k8sha.core.settings import ENVIRONMENT
 from pytest_k8sha.core.tables import markdown_table
 from pytest_k8sha.plugin.options import add_options
@@ -122,7 +122,7 @@ def provider_keys() -> list[str]:
     registry = Registry()
     return keys(
         [
-            ("every provider", ClusterOrder),
+            ("every provider", ClusterSpec),
             *((f"`{n}`", registry.get(n).options) for n in registry.names),
         ]
     )
@@ -134,7 +134,7 @@ def tenant_keys() -> list[str]:
     own = [(f"`{name}`", models.get(name).options) for name in models.names]
     return keys(
         [
-            ("every model", TenantOrder),
+            ("every model", TenantSpec),
             *((title, model) for title, model in own if model.model_fields),
         ]
     )

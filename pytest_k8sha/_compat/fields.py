@@ -14,6 +14,7 @@ FIELDS = {
     "faults.chaos.runner": {"Trial.hand": "manual_abort", "Trial.tell": "on_phase"},
     "faults.chaos.experiment": {"Experiment.order": "spec"},
     "plugin.fixture_support.chaos_fixture": {"Chaos.wanted": "requested"},
+    "rules.tenancy.tenant": {"Tenant.order": "spec"},
 }
 """By current module: each earlier attribute, and its current name. If the constructor takes it, it also needs a row in
 `pytest_k8sha._compat.parameters`."""

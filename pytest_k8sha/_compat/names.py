@@ -165,6 +165,11 @@ NAMES = {
         "PATIENCE": "RETRY_TIMEOUT",
     },
     "clusters.verbs.port_forward": {"PATIENCE": "CONNECT_TIMEOUT"},
+    "clusters.spec": {
+        "ClusterOrder": "ClusterSpec",
+        "PersonaOrder": "PersonaSpec",
+        "TenantOrder": "TenantSpec",
+    },
     "clusters.verbs.conditions": {"is_outdated": "core.kubernetes.conditions:is_outdated"},
     "clusters.verbs.images": {"repository": "_compat.functions:repository"},
     "clusters.verbs.failures": {

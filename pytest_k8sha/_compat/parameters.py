@@ -192,5 +192,6 @@ PARAMETERS = {
     "faults.chaos.experiment": "Experiment(order=spec,hand=manual_abort,tell=on_phase)",
     "faults.chaos.engines.registry": "engine_for(order=experiment,more=extra_engines)",
     "clusters.cleanup.undo": "begin(way=undo_spec,apart=outlives_cluster)",
+    "rules.tenancy.tenant": "Tenant(order=spec)",
 }
 """By current module: entries such as ``function,Class,Class.method(earlier=current)``, separated by spaces."""

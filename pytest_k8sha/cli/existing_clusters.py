@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.providers.registry import Registry
-    from pytest_k8sha.clusters.spec import ClusterOrder
+    from pytest_k8sha.clusters.spec import ClusterSpec
     from pytest_k8sha.core.settings import Settings
 
 
 def opened(
-    settings: Settings, registry: Registry, name: str, order: ClusterOrder, private: Path
+    settings: Settings, registry: Registry, name: str, order: ClusterSpec, private: Path
 ) -> Cluster | None:
     """Opens a kept cluster or a kubeconfig context read-only. Returns None for a cluster that does not exist yet.
 

@@ -88,7 +88,7 @@ def _fleet() -> dict[str, Any]:
     from pytest_k8sha.clusters.spec import FleetSpec
 
     schema = FleetSpec.model_json_schema()
-    order = schema["$defs"]["ClusterOrder"]
+    order = schema["$defs"]["ClusterSpec"]
     default = order["properties"]["provider"]["default"]
     registry = Registry()
     order["allOf"] = []
@@ -116,7 +116,7 @@ def _models(definitions: dict[str, Any]) -> None:
     from pytest_k8sha.rules.tenancy.models.registry import Models
 
     models = Models()
-    order = definitions["TenantOrder"]
+    order = definitions["TenantSpec"]
     order["allOf"] = []
     for name in models.names:
         model_schema = models.get(name).options.model_json_schema()

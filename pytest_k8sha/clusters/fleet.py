@@ -15,7 +15,7 @@ from pytest_k8sha.core.model import Impact
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.clusters.run import RunFolder
-    from pytest_k8sha.clusters.spec import TenantOrder
+    from pytest_k8sha.clusters.spec import TenantSpec
 
 
 class Fleet(Mapping[str, Cluster]):
@@ -94,7 +94,7 @@ class FleetEntry:
     """One of the run's clusters, as stored in ``fleet.json``.
 
     ``place`` is its folder, and ``problem`` why it is unavailable. ``reused`` marks a kept cluster.
-    The other fields are those of its `ClusterOrder`.
+    The other fields are those of its `ClusterSpec`.
     """
 
     def __init__(
@@ -104,13 +104,13 @@ class FleetEntry:
         ceiling: str | None = None,
         reused: bool = False,  # noqa: FBT001, FBT002 - always passed by keyword
         apply: list[str] | None = None,
-        tenants: list[TenantOrder | dict[str, object]] | None = None,
+        tenants: list[TenantSpec | dict[str, object]] | None = None,
         restore: str = "",
         metadata_service: str | None = None,
         images: list[str] | None = None,
         build: dict[str, str] | None = None,
     ) -> None:
-        from pytest_k8sha.clusters.spec import TenantOrder
+        from pytest_k8sha.clusters.spec import TenantSpec
 
         self.place = place
         self.problem = problem
@@ -121,7 +121,7 @@ class FleetEntry:
         self.build = dict(build or {})
         self.restore = restore
         self.metadata_service = metadata_service
-        self.tenants = [TenantOrder.model_validate(tenant) for tenant in tenants or []]
+        self.tenants = [TenantSpec.model_validate(tenant) for tenant in tenants or []]
 
     def as_dict(self) -> dict[str, object]:
         return {**vars(self), "tenants": [t.model_dump(mode="json") for t in self.tenants]}

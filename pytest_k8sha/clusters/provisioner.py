@@ -26,7 +26,7 @@ from pytest_k8sha.core.safety.journal import Journal, read
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.clusters.run import RunFolder
-    from pytest_k8sha.clusters.spec import ClusterOrder, FleetSpec
+    from pytest_k8sha.clusters.spec import ClusterSpec, FleetSpec
     from pytest_k8sha.core.runtime.processes import ProcessId
     from pytest_k8sha.core.settings import Settings
 
@@ -81,7 +81,7 @@ class ClusterProvisioner:
         """Creates all clusters, writes ``fleet.json``, and returns the errors of the clusters that failed."""
         failures: list[K8shaError] = []
 
-        def provide_one(name: str, order: ClusterOrder) -> FleetEntry:
+        def provide_one(name: str, order: ClusterSpec) -> FleetEntry:
             entry = _entry_for(order)
             try:
                 state = self._matching_kept(name, order, options[name]) if reuse else None
@@ -114,7 +114,7 @@ class ClusterProvisioner:
     def _make(
         self,
         name: str,
-        order: ClusterOrder,
+        order: ClusterSpec,
         options: Any,
         folder: Path,
         journal: Journal,
@@ -140,7 +140,7 @@ class ClusterProvisioner:
         journal.made(number, made=state.made)
         return state
 
-    def further(self, folder: RunFolder, name: str, order: ClusterOrder) -> ClusterState:
+    def further(self, folder: RunFolder, name: str, order: ClusterSpec) -> ClusterState:
         """Creates an additional cluster outside the fleet. It lasts until the run ends or its provider deletes it."""
         options = order.provider_options(self.registry)
         return self._make(name, order, options, folder.place(name), folder.journal, folder.owner)
@@ -193,7 +193,7 @@ class ClusterProvisioner:
             }
             return {name: future.result() for name, future in futures.items()}
 
-    def _keep_one(self, name: str, order: ClusterOrder, options: Any) -> ClusterState:
+    def _keep_one(self, name: str, order: ClusterSpec, options: Any) -> ClusterState:
         folder = self.settings.fleets / name
         folder.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         with FileLock(self.settings.fleets / f"{name}.lock", timeout=LOCK_DEADLINE):
@@ -273,7 +273,7 @@ class ClusterProvisioner:
                 names.append(name)
         return names
 
-    def _matching_kept(self, name: str, order: ClusterOrder, options: Any) -> ClusterState | None:
+    def _matching_kept(self, name: str, order: ClusterSpec, options: Any) -> ClusterState | None:
         """Returns the kept cluster of this name if it is running and was created from the same spec."""
         folder = self.settings.fleets / name
         if not (folder / STATE_FILE).exists():
@@ -291,7 +291,7 @@ class ClusterProvisioner:
         return state if self.alive(state) else None
 
 
-def _entry_for(order: ClusterOrder) -> FleetEntry:
+def _entry_for(order: ClusterSpec) -> FleetEntry:
     """Returns the parts of a cluster's spec that the other processes of the run need."""
     return FleetEntry(
         ceiling=order.ceiling,

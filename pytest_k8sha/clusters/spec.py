@@ -64,7 +64,7 @@ class NoKeys(BaseModel):
     model_config = ConfigDict(extra="forbid")
 
 
-class PersonaOrder(BaseModel):
+class PersonaSpec(BaseModel):
     """A persona of a tenant: a user with groups, a service account, or the identity of a kubeconfig's context."""
 
     model_config = ConfigDict(extra="forbid")
@@ -86,7 +86,7 @@ class PersonaOrder(BaseModel):
     )
 
     @model_validator(mode="after")
-    def _one_identity(self) -> PersonaOrder:
+    def _one_identity(self) -> PersonaSpec:
         identities = [key for key in ("user", "serviceAccount", "kubeconfig") if getattr(self, key)]
         if len(identities) != 1:
             problem = (
@@ -107,10 +107,10 @@ class PersonaOrder(BaseModel):
         return self
 
 
-class TenantOrder(BaseModel):
+class TenantSpec(BaseModel):
     """The description of one tenant, as in a fleet file. It is created from a template folder, or exists already::
 
-        order = TenantOrder(model="namespace", name="shop", template=Path("tenants/standard"))
+        spec = TenantSpec(model="namespace", name="shop", template=Path("tenants/standard"))
 
     Keys that are not listed here belong to the tenancy model.
     """
@@ -140,7 +140,7 @@ class TenantOrder(BaseModel):
     namespaces: list[str] = Field(
         default_factory=list, description="the tenant's namespaces (default: its name)"
     )
-    personas: dict[str, PersonaOrder] = Field(
+    personas: dict[str, PersonaSpec] = Field(
         default_factory=dict, description="role → identity; needed without a template"
     )
     expects: Expectations | None = Field(None, description="the constraints on the tenant's pods")
@@ -174,7 +174,7 @@ class TenantOrder(BaseModel):
         return dict(self.model_extra or {})
 
 
-class ClusterOrder(BaseModel):
+class ClusterSpec(BaseModel):
     """One cluster of a fleet. Keys that are not listed here belong to the provider."""
 
     model_config = ConfigDict(extra="allow")
@@ -199,7 +199,7 @@ class ClusterOrder(BaseModel):
         default_factory=dict,
         description="images that are built first, each from the folder of its Dockerfile",
     )
-    tenants: list[TenantOrder] = Field(
+    tenants: list[TenantSpec] = Field(
         default_factory=list, description="the tenants that the tenancy suite checks"
     )
     restore: Path | None = Field(None, description="the restore plan that the restore suite uses")
@@ -258,7 +258,7 @@ class FleetSpec(BaseModel):
 
     model_config = ConfigDict(extra="forbid")
 
-    clusters: dict[str, ClusterOrder] = Field(min_length=1, description="the clusters by name")
+    clusters: dict[str, ClusterSpec] = Field(min_length=1, description="the clusters by name")
     failover: Path | None = Field(
         default=None, description="the failover plan that the failover suite uses"
     )
@@ -268,7 +268,7 @@ def from_options(
     options: Iterable[str], registry: Registry, models: Models | None = None
 ) -> FleetSpec:
     """Parses ``NAME=PROVIDER[:ARGUMENT][,key=value…]``. Raises `UsageError` for the first invalid option."""
-    clusters: dict[str, ClusterOrder] = {}
+    clusters: dict[str, ClusterSpec] = {}
     for text in options:
         name, equals, description = text.partition("=")
         if not equals or not description:
@@ -315,14 +315,14 @@ def _parse_description(name: str, description: str, models: Models | None) -> di
     return data
 
 
-def _validate_option(name: str, data: dict[str, Any], registry: Registry) -> ClusterOrder:
+def _validate_option(name: str, data: dict[str, Any], registry: Registry) -> ClusterSpec:
     """Validates one cluster of the command line. Raises one `UsageError` that names all its invalid keys."""
     try:
-        order = ClusterOrder.model_validate(data)
+        order = ClusterSpec.model_validate(data)
         order.provider_options(registry)
     except ValidationError as error:
         provider_keys = registry.get(data["provider"]).options.model_fields
-        allowed = {*ClusterOrder.model_fields, *provider_keys} - {"provider", "argument"}
+        allowed = {*ClusterSpec.model_fields, *provider_keys} - {"provider", "argument"}
 
         problems = []
         for detail in error.errors():
@@ -397,7 +397,7 @@ def _validate_cluster(
     except UsageError as error:
         document.report((*field, "provider"), str(error))
         return {}
-    _validate(document, field, provider.options, raw, ClusterOrder.model_fields)
+    _validate(document, field, provider.options, raw, ClusterSpec.model_fields)
 
     tenants = raw.get("tenants")
     if not isinstance(tenants, list):
@@ -425,7 +425,7 @@ def _validate_tenant(
         document.report((*field, "model"), str(error))
         return None
 
-    return _validate(document, field, options, raw, TenantOrder.model_fields)
+    return _validate(document, field, options, raw, TenantSpec.model_fields)
 
 
 def _validate(

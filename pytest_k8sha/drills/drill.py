@@ -14,7 +14,7 @@ from pytest_k8sha.disaster_recovery.continuity import drill_record
 from pytest_k8sha.drills.spec import DrillSpec, Location, SiteLoss, Step, step_id, walk
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.spec import ClusterOrder
+    from pytest_k8sha.clusters.spec import ClusterSpec
     from pytest_k8sha.core.notifications.receivers import Receiver
     from pytest_k8sha.faults.chaos.abort import Abort
     from pytest_k8sha.faults.chaos.spec import ExperimentSpec
@@ -37,7 +37,7 @@ class Drill:
     path: Path
     source: bytes
     spec: DrillSpec
-    clusters: dict[str, ClusterOrder] = field(default_factory=dict)
+    clusters: dict[str, ClusterSpec] = field(default_factory=dict)
     failover: Path | None = None
     objectives: dict[str, Clause] = field(default_factory=dict)
     abort: Abort | None = None

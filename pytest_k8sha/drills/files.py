@@ -32,7 +32,7 @@ _REQUIRED = {"scenario": "-", "people": {"operator": "a", "approver": "b"}, "ste
 
 def load(
     path: Path,
-    overrides: Mapping[str, fleet_spec.ClusterOrder] | None = None,
+    overrides: Mapping[str, fleet_spec.ClusterSpec] | None = None,
     *,
     copy_of_file: Path | None = None,
     strict: bool = True,
@@ -80,7 +80,7 @@ def load(
     return drill
 
 
-def _override(drill: Drill, overrides: Mapping[str, fleet_spec.ClusterOrder]) -> None:
+def _override(drill: Drill, overrides: Mapping[str, fleet_spec.ClusterSpec]) -> None:
     """Replaces clusters of the drill. Each keeps the file's ``apply``, ``tenants`` and ``restore``,
     unless the override has its own.
     """

@@ -25,7 +25,7 @@ from pytest_k8sha.drills.spec import Step, walk
 from pytest_k8sha.rules.lint.sources import unrendered
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.spec import ClusterOrder
+    from pytest_k8sha.clusters.spec import ClusterSpec
     from pytest_k8sha.disaster_recovery.continuity.drill_record import InputFile
     from pytest_k8sha.drills.drill import Drill
 
@@ -127,7 +127,7 @@ def _of_secret_reference(reference: str, folder: Path) -> _Files:
         yield folder / reference.removeprefix("file:"), CREDENTIALS
 
 
-def _of_cluster(order: ClusterOrder, folder: Path) -> _Files:
+def _of_cluster(order: ClusterSpec, folder: Path) -> _Files:
     if order.keys.get("kubeconfig"):
         yield folder / order.keys["kubeconfig"], CREDENTIALS
     for path in order.apply:

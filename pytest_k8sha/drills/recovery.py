@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.cleanup import recover as runs
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.run import RunFolder
-from pytest_k8sha.clusters.spec import ClusterOrder
+from pytest_k8sha.clusters.spec import ClusterSpec
 from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError, UsageError
 from pytest_k8sha.core.model import Run, Verdict, nonce
 from pytest_k8sha.core.runtime.processes import ProcessId
@@ -84,7 +84,7 @@ def _roll_back(checkpoint: Checkpoint, recorder: Recorder) -> list[str]:
 
     try:
         overrides = {
-            name: ClusterOrder.model_validate_json(order)
+            name: ClusterSpec.model_validate_json(order)
             for name, order in checkpoint.overrides.items()
         }
         drill = files.load(checkpoint.file, overrides, copy_of_file=checkpoint.source, strict=False)
@@ -142,7 +142,7 @@ def claim(drill: Drill, progress: Progress, *, resume: bool) -> Checkpoint | Non
 
     # Parsed again, because an earlier release wrote fewer keys.
     overrides = {
-        name: ClusterOrder.model_validate_json(text).model_dump_json()
+        name: ClusterSpec.model_validate_json(text).model_dump_json()
         for name, text in checkpoint.overrides.items()
     }
     if overrides != {name: order.model_dump_json() for name, order in drill.clusters.items()}:

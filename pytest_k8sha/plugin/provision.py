@@ -17,7 +17,7 @@ from pytest_k8sha.clusters.fleet import Fleet
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.base import STATE_FILE, ClusterState
 from pytest_k8sha.clusters.provisioner import LOCK_DEADLINE, ClusterProvisioner
-from pytest_k8sha.clusters.spec import FleetSpec, TenantOrder
+from pytest_k8sha.clusters.spec import FleetSpec, TenantSpec
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import (
     ImpactRefused,
@@ -331,7 +331,7 @@ def tenants(session: Session, cluster: Cluster) -> list[Tenant]:
     Raises `NotEvaluated` if there are none, and `Inconclusive` if the cluster rejects the requests.
     """
     orders = session.readiness(cluster.name).tenants or _undeclared_tenants(session, cluster)
-    return [session.models.describe(cluster, TenantOrder.model_validate(order)) for order in orders]
+    return [session.models.describe(cluster, TenantSpec.model_validate(order)) for order in orders]
 
 
 def _undeclared_tenants(session: Session, cluster: Cluster) -> list[dict[str, Any]]:

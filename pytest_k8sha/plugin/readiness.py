@@ -18,7 +18,7 @@ class Readiness:
     """The result of one cluster's set-up, stored as JSON in the run's folder for all processes of the run.
 
     ``problem`` is the reason why the cluster cannot be checked; ``facts`` is its record line; ``tenants`` are the
-    declared tenants with defaults filled in, as `TenantOrder` data; ``notes`` are for the record.
+    declared tenants with defaults filled in, as `TenantSpec` data; ``notes`` are for the record.
     """
 
     problem: str = ""

@@ -418,7 +418,7 @@ class Session:
 
         cluster = self.cluster(name)
         if self.finds_tenants(cluster):
-            found = [tenant.order.model_dump() for tenant in self.tenants(cluster) if tenant.order]
+            found = [tenant.spec.model_dump() for tenant in self.tenants(cluster) if tenant.spec]
             if found:
                 return found
         return [self._default_tenant]

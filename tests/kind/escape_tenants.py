@@ -15,7 +15,7 @@ import yaml
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.model import nonce
@@ -78,7 +78,7 @@ class Workshop:
             if not o["metadata"].get("namespace") and o["kind"] != "Namespace"
         ]
         self.tag(private)
-        tenant = establish(self.cluster, TenantOrder(name=name, template=made))
+        tenant = establish(self.cluster, TenantSpec(name=name, template=made))
         if any(
             o["kind"] == POLICY_KINDS[1] and o["metadata"]["name"].startswith("private-images")
             for o in objects

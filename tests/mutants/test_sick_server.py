@@ -18,7 +18,7 @@ import yaml
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube.client import Client
 from pytest_k8sha.clusters.providers.base import ClusterState
-from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules import mutants
@@ -64,7 +64,7 @@ class Job:
     setup: str
     spec: CheckSpec
     function: Any
-    orders: tuple[TenantOrder, ...]
+    orders: tuple[TenantSpec, ...]
     right: set[Verdict]
 
 
@@ -114,13 +114,13 @@ class Ward:
         (folder / "kubeconfig").write_text(yaml.safe_dump(config))
         self.seen = replace(self.state, kubeconfig=str(folder / "kubeconfig"))
 
-    def tenants(self, mutant: Mutant) -> tuple[TenantOrder, ...]:
+    def tenants(self, mutant: Mutant) -> tuple[TenantSpec, ...]:
         """Made while the server is well."""
         unique = f"sick-{secrets.token_hex(3)}"
         place = self.folder / f"{mutant.name}-{unique}"
         place.mkdir()
         told = self.rig.setups.tenancy(mutant, unique, place)["tenants"]
-        orders = self.models.prepare(TenantOrder.model_validate(order) for order in told)
+        orders = self.models.prepare(TenantSpec.model_validate(order) for order in told)
         cluster = self.rig._cluster(self.state)
         for order in orders:
             self.models.create(cluster, order)

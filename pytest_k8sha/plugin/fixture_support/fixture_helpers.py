@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Self
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.provisioner import ClusterProvisioner
-from pytest_k8sha.clusters.spec import ClusterOrder
+from pytest_k8sha.clusters.spec import ClusterSpec
 from pytest_k8sha.clusters.verbs.images import replaced
 from pytest_k8sha.clusters.verbs.sources import Source, read
 from pytest_k8sha.core.errors import ApiError, ImpactRefused, K8shaError, NotEvaluated
@@ -61,7 +61,7 @@ def further_cluster(session: Session, beside: str) -> Iterator[Cluster]:
     """Yields an additional, sealed local cluster for a cluster of the fleet, and deletes it afterwards."""
     name = nonce(f"{beside[:14]}-new")
     provisioner = ClusterProvisioner(session.settings, session.registry, session.progress)
-    order = ClusterOrder.model_validate({"provider": "local", "nodes": 1, "sealed": True})
+    order = ClusterSpec.model_validate({"provider": "local", "nodes": 1, "sealed": True})
     state = provisioner.further(session.folder, name, order)
     provider = session.registry.get(state.provider)
     try:

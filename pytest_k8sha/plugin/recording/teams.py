@@ -16,7 +16,7 @@ from pytest_k8sha.plugin.readiness import Readiness
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.fleet import Fleet
-    from pytest_k8sha.clusters.spec import TenantOrder
+    from pytest_k8sha.clusters.spec import TenantSpec
     from pytest_k8sha.plugin.session import Session
     from pytest_k8sha.rules.tenancy.discovery.team_labels import Teams
 
@@ -33,7 +33,7 @@ _API_VERSIONS = {
 
 
 def discover(
-    session: Session, cluster: Cluster, orders: Sequence[TenantOrder], ready: Readiness
+    session: Session, cluster: Cluster, orders: Sequence[TenantSpec], ready: Readiness
 ) -> None:
     """Adds the team of each namespace to the facts of a cluster. It only reads, and never raises."""
     from pytest_k8sha.reports.ownership.owners import APPLIED_FACT, PROBLEM_FACT, TEAMS_FACT
@@ -73,7 +73,7 @@ def _applied_platform_namespaces(
     return sorted(names)
 
 
-def _platform_matcher(orders: Sequence[TenantOrder]) -> Callable[[str], bool]:
+def _platform_matcher(orders: Sequence[TenantSpec]) -> Callable[[str], bool]:
     """Returns a function that says whether the tenant mapping assigns a namespace to the platform."""
     if not orders:
         return lambda _: False

@@ -16,7 +16,7 @@ from pydantic import BaseModel, ConfigDict, Field
 
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.normalize import built_in
-from pytest_k8sha.clusters.spec import Expectations, PersonaOrder, TenantOrder
+from pytest_k8sha.clusters.spec import Expectations, PersonaSpec, TenantSpec
 from pytest_k8sha.core.errors import ApiError, FileProblem, FileProblems, UsageError
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.model import LABEL_RUN
@@ -44,13 +44,13 @@ class TenantFile(BaseModel):
     namespaces: list[str] = Field(
         min_length=1, description="the tenant's namespaces, the main one first"
     )
-    personas: dict[str, PersonaOrder] = Field(min_length=1, description="role → identity")
+    personas: dict[str, PersonaSpec] = Field(min_length=1, description="role → identity")
     expects: Expectations | None = Field(
         None, description="the rules that the tenant's pods must follow"
     )
 
 
-def prepare(order: TenantOrder) -> tuple[TenantOrder, list[manifests.Manifest]]:
+def prepare(order: TenantSpec) -> tuple[TenantSpec, list[manifests.Manifest]]:
     """Returns the spec with its template rendered, and the manifests to apply. Sends no request. Raises `FileProblems`
     with every error in the template, and `UsageError` for a spec without personas."""
     values = {"tenant": order.name}
@@ -107,19 +107,19 @@ def read(path: Path, values: dict[str, str]) -> TenantFile:
     return document.result(tenant_file)
 
 
-def describe(cluster: Cluster, order: TenantOrder, model: TenancyModel | None = None) -> Tenant:
+def describe(cluster: Cluster, order: TenantSpec, model: TenancyModel | None = None) -> Tenant:
     """Returns the tenant that a rendered spec describes. Sends no request."""
     namespaces = tuple(order.namespaces or [order.name])
     personas = {
         role: persona(cluster, role, entry, namespaces[0]) for role, entry in order.personas.items()
     }
-    return Tenant(cluster, order.name, namespaces, personas, order=order, model=model)
+    return Tenant(cluster, order.name, namespaces, personas, spec=order, model=model)
 
 
 def persona(
     cluster: Cluster,
     role: str,
-    persona_order: PersonaOrder,
+    persona_order: PersonaSpec,
     namespace: str,
     *,
     impersonated: bool = False,
@@ -146,7 +146,7 @@ def persona(
     )
 
 
-def establish(cluster: Cluster, order: TenantOrder, model: TenancyModel | None = None) -> Tenant:
+def establish(cluster: Cluster, order: TenantSpec, model: TenancyModel | None = None) -> Tenant:
     """Creates a tenant from its template, or uses the existing one, and returns it when pods can run.
 
     Raises `FileProblems`; `UsageError`, without changing anything, if a namespace exists and is not from this run; and

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.resources import Resource
-    from pytest_k8sha.clusters.spec import Expectations, TenantOrder
+    from pytest_k8sha.clusters.spec import Expectations, TenantSpec
     from pytest_k8sha.clusters.verbs.verbs import Reference
     from pytest_k8sha.core.kubernetes.objects import Object
 
@@ -292,7 +292,7 @@ class Tenant:
         namespaces: tuple[str, ...],
         personas: Mapping[str, Persona],
         *,
-        order: TenantOrder | None = None,
+        spec: TenantSpec | None = None,
         model: TenancyModel | None = None,
     ) -> None:
         self.cluster = cluster
@@ -302,7 +302,7 @@ class Tenant:
         for persona in self.personas.values():
             persona.home = persona.home or namespaces[0]
 
-        self.order = order
+        self.spec = spec
         """The tenant's spec, with its template rendered."""
         self.model = model
         """The model that created it and can create another; None for a tenant without a model."""
@@ -370,12 +370,12 @@ class Tenant:
         """The rules that the tenant's pods are declared to follow; empty if none were declared."""
         from pytest_k8sha.clusters.spec import Expectations
 
-        return (self.order.expects if self.order else None) or Expectations()
+        return (self.spec.expects if self.spec else None) or Expectations()
 
     @property
     def promises(self) -> frozenset[str]:
         """The promised isolation, from `rules.tenancy.promises.PROMISES`; all of it if none is specified."""
-        return frozenset((self.order.promises if self.order else None) or PROMISES)
+        return frozenset((self.spec.promises if self.spec else None) or PROMISES)
 
     @property
     def aliases(self) -> frozenset[str]:
@@ -471,11 +471,11 @@ class TenancyModel(Protocol):
     several: int
     """The number of tenants that ``tenants=MODEL`` requests."""
 
-    def prepare(self, order: TenantOrder) -> list[TenantOrder]:
+    def prepare(self, order: TenantSpec) -> list[TenantSpec]:
         """Returns the requested tenants, with name, namespaces, personas and promises filled in. Raises `FileProblems`
         with every error in every file, and `UsageError` for an invalid spec."""
 
-    def create(self, cluster: Cluster, order: TenantOrder) -> Tenant:
+    def create(self, cluster: Cluster, order: TenantSpec) -> Tenant:
         """Creates the tenant with its namespaces and users, and returns when pods can run there. A model for existing
         tenants verifies that the tenant exists and that each persona can be used.
 
@@ -483,7 +483,7 @@ class TenancyModel(Protocol):
         cluster rejects a request; and `EnvironmentFailure` if it lacks a capability.
         """
 
-    def describe(self, cluster: Cluster, order: TenantOrder) -> Tenant:
+    def describe(self, cluster: Cluster, order: TenantSpec) -> Tenant:
         """Returns the tenant that a spec describes. Sends no request."""
 
     def delete(self, tenant: Tenant) -> None:

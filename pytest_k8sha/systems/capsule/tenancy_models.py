@@ -22,7 +22,7 @@ from pytest_k8sha.systems.capsule import API_VERSION, CREATED_BY, SYSTEM, TENANT
 if TYPE_CHECKING:
     from fractions import Fraction
 
-    from pytest_k8sha.extension import Object, Tenant, TenantOrder
+    from pytest_k8sha.extension import Object, Tenant, TenantSpec
 
 MANAGED_BY = "projectcapsule.dev/managed-by"
 GENERATED = (
@@ -44,7 +44,7 @@ class CapsuleModel(OperatedModel):
     kind = "Tenant"
     folder = SYSTEM.fixtures / "tenant"
 
-    def template_problems(self, order: TenantOrder, main: Sequence[Object]) -> list[str]:
+    def template_problems(self, order: TenantSpec, main: Sequence[Object]) -> list[str]:
         problems = super().template_problems(order, main)
         if any(value_at(obj, "spec.preventDeletion") for obj in main):
             problems.append(

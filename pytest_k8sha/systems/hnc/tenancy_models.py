@@ -8,7 +8,7 @@ from pytest_k8sha.extension import (
     ApiError,
     Object,
     Tenant,
-    TenantOrder,
+    TenantSpec,
     annotations_of,
     labels_of,
     name_of,
@@ -36,7 +36,7 @@ class HncModel(OperatedModel):
     kind = "SubnamespaceAnchor"
     folder = SYSTEM.fixtures / "tenant"
 
-    def template_problems(self, order: TenantOrder, main: Sequence[Object]) -> list[str]:
+    def template_problems(self, order: TenantSpec, main: Sequence[Object]) -> list[str]:
         if sorted(map(name_of, main)) == sorted(order.namespaces[1:]):
             return []
         return [

@@ -3,12 +3,12 @@
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
 
-from pytest_k8sha.clusters.spec import PersonaOrder
+from pytest_k8sha.clusters.spec import PersonaSpec
 from pytest_k8sha.extension import (
     EnvironmentFailure,
     GuestModel,
     Object,
-    TenantOrder,
+    TenantSpec,
     UsageError,
     eventually,
     value_at,
@@ -52,10 +52,10 @@ class KcpModel(GuestModel):
     kind = WORKSPACE
     default_template = SYSTEM.fixtures / "template"
 
-    def personas(self, name: str) -> dict[str, PersonaOrder]:  # noqa: ARG002 - no name implies a user
+    def personas(self, name: str) -> dict[str, PersonaSpec]:  # noqa: ARG002 - no name implies a user
         return {}
 
-    def prepare(self, order: TenantOrder) -> list[TenantOrder]:
+    def prepare(self, order: TenantSpec) -> list[TenantSpec]:
         (filled,) = super().prepare(order)
         admin = filled.personas.get("admin")
         is_new = filled.template is not None
@@ -89,7 +89,7 @@ class KcpModel(GuestModel):
 
     def access(self, guest: Guest) -> AbstractContextManager[Access]:
         workspace = _as_host_administrator(guest)
-        admin = guest.order.personas["admin"]
+        admin = guest.spec.personas["admin"]
         if admin.kubeconfig:
             return nullcontext(
                 replace(workspace, user=Access.from_file(admin.kubeconfig, admin.context).user)

@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 
 from pydantic import Field
 
-from pytest_k8sha.clusters.spec import PersonaOrder
+from pytest_k8sha.clusters.spec import PersonaSpec
 from pytest_k8sha.core.yaml_io.documents import parse_file, single_mapping
 from pytest_k8sha.extension import FileProblems, GuestModel, UsageError
 from pytest_k8sha.rules.tenancy.guests.access import Access
@@ -18,7 +18,7 @@ from pytest_k8sha.systems.vcluster import SYSTEM
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.errors import FileProblem
-    from pytest_k8sha.extension import TenantOrder
+    from pytest_k8sha.extension import TenantSpec
 
 ISOLATED = {
     "policies": {
@@ -75,11 +75,11 @@ class VclusterModel(GuestModel):
         """The name of a cluster-scoped copy may be shortened, but its label ``managed-by`` has this value."""
         return frozenset({f"{guest.namespace}-x-{guest.name}"})
 
-    def personas(self, name: str) -> dict[str, PersonaOrder]:
+    def personas(self, name: str) -> dict[str, PersonaSpec]:
         accounts = {"admin": f"vc-{name}", "workload": f"vc-workload-{name}"}
-        return {role: PersonaOrder(serviceAccount=account) for role, account in accounts.items()}
+        return {role: PersonaSpec(serviceAccount=account) for role, account in accounts.items()}
 
-    def prepare(self, order: TenantOrder) -> list[TenantOrder]:
+    def prepare(self, order: TenantSpec) -> list[TenantSpec]:
         options = VclusterOptions.model_validate(order.keys)
         if not (options.existing or (options.chart and options.chart.exists())):
             remedy = "run `helm pull` for the chart and name the file in `chart`, or set `existing: true`"
@@ -95,7 +95,7 @@ class VclusterModel(GuestModel):
         from pytest_k8sha.systems.helm import charts
 
         host = guest.cluster
-        options = VclusterOptions.model_validate(guest.order.keys)
+        options = VclusterOptions.model_validate(guest.spec.keys)
         chart = options.chart or Path()
         objects = charts.render(
             chart, guest.namespace, _values(options), client=host.client, release=guest.name

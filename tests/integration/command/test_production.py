@@ -14,7 +14,7 @@ from click.testing import CliRunner
 from pytest_k8sha import reports
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.model import LABEL_OWNER, LABEL_RUN, Run
 from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.settings import bundled
@@ -52,7 +52,7 @@ def prod(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Production]:
         )
         home.cluster, models, template = cluster, Models(), bundled("fixtures", "tenants", "good")
         for order in models.prepare(
-            TenantOrder(name=name, template=template) for name in ("acme", "globex")
+            TenantSpec(name=name, template=template) for name in ("acme", "globex")
         ):
             models.create(cluster, order)
         shop = bundled("fixtures", "workloads", "good.yaml").read_text()

@@ -13,7 +13,7 @@ import yaml
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.plugin.fixture_support import inline_checks
@@ -46,7 +46,7 @@ class Host:
         return copy
 
     def create(self, **fields: Any) -> Guest:
-        (order,) = Models().prepare([TenantOrder.model_validate(fields)])
+        (order,) = Models().prepare([TenantSpec.model_validate(fields)])
         guest = Models().create(self.cluster, order)
         assert isinstance(guest, Guest)
         return guest

@@ -20,7 +20,7 @@ from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.certs import Authority, write
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
-from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import Run, nonce
@@ -94,7 +94,7 @@ class Rig:
             (template / "tenant.yaml").write_text(description)
             (template / "objects.yaml").write_text(yaml.safe_dump_all(objects))
         (order,) = MODELS.prepare(
-            [TenantOrder.model_validate({"model": model, "template": template})]
+            [TenantSpec.model_validate({"model": model, "template": template})]
         )
         return MODELS.create(self.cluster, order)
 

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually
@@ -164,7 +164,7 @@ def test_the_rancher_model_waits_for_rancher(lab: Lab, monkeypatch: pytest.Monke
         {"name": "late", "model": "rancher", "deadline": 0.2},
         {"name": "farm", "model": "rancher"},
     ]
-    late, order = models.prepare(map(TenantOrder.model_validate, orders))
+    late, order = models.prepare(map(TenantSpec.model_validate, orders))
     with pytest.raises(
         EnvironmentFailure, match="there is no ResourceQuota in late-prod, late-dev"
     ):

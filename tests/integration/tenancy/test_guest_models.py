@@ -21,7 +21,7 @@ import yaml
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
-from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import Run, Verdict
@@ -149,7 +149,7 @@ def planes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Planes]:
 
 
 def create(host: Cluster, **fields: Any) -> Guest:
-    (order,) = Models().prepare([TenantOrder.model_validate(fields)])
+    (order,) = Models().prepare([TenantSpec.model_validate(fields)])
     guest = Models().create(host, order)
     assert isinstance(guest, Guest)
     return guest

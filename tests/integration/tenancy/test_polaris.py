@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.settings import bundled
@@ -38,7 +38,7 @@ def rig(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rig]:
 @pytest.fixture(scope="module")
 def team(rig: Rig) -> Tenant:
     return establish(
-        rig.cluster, TenantOrder(name="team", template=bundled("fixtures", "tenants", "good"))
+        rig.cluster, TenantSpec(name="team", template=bundled("fixtures", "tenants", "good"))
     )
 
 

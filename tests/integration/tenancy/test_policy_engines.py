@@ -13,7 +13,7 @@ import pytest
 import yaml
 
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.clock import epoch
 from pytest_k8sha.core.errors import WaitTimeout
 from pytest_k8sha.core.model import Run, Verdict
@@ -165,7 +165,7 @@ def team(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Tenant]:
         run = Run(id="run-engines", owner="tests", expires=int(epoch()) + 3600)
         cluster = Cluster(local.state, local.provider, run=run, private=base)
         yield establish(
-            cluster, TenantOrder(name="team", template=bundled("fixtures", "tenants", "good"))
+            cluster, TenantSpec(name="team", template=bundled("fixtures", "tenants", "good"))
         )
     finally:
         local.provider.delete(local.state)

@@ -10,7 +10,7 @@ import pytest
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube.client import TIMEOUT
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
-from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.clock import Deadline, epoch
 from pytest_k8sha.core.errors import ImpactRefused
 from pytest_k8sha.core.model import Impact, Run, Verdict, nonce
@@ -79,7 +79,7 @@ def _grant(
 @pytest.fixture(scope="module")
 def leaky(east: Cluster) -> Iterator[Tenant]:
     """A tenant of the handbook whose developers hold rules of every shape besides."""
-    order = TenantOrder(name=nonce("leaky"), template=bundled("fixtures", "tenants", "handbook"))
+    order = TenantSpec(name=nonce("leaky"), template=bundled("fixtures", "tenants", "handbook"))
     tenant = template.establish(east, order)
     _grant(
         east,
@@ -135,8 +135,8 @@ def test_observing_checks_write_nothing(
 ) -> None:
     """At the ceiling *observe* they come to a verdict, and what would write is refused before it is sent."""
     low = _cluster(local_cluster, tmp_path, Impact.OBSERVE)
-    assert leaky.order is not None
-    tenants = [template.describe(low, leaky.order)]
+    assert leaky.spec is not None
+    tenants = [template.describe(low, leaky.spec)]
     cases: list[tuple[Callable[[Judge], None], Verdict]] = [
         (lambda j: access_matrix.judge_cluster_scope(j, low, tenants), Verdict.FAILED),
         (lambda j: access_matrix.judge_default_accounts(j, low, tenants), Verdict.PASSED),

@@ -16,7 +16,7 @@ import yaml
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
-from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.clock import epoch
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, UsageError
 from pytest_k8sha.core.model import LABEL_RUN, Impact, Run, Verdict, nonce
@@ -95,7 +95,7 @@ def controllers(
 def tenants_of(cluster: Cluster, **order: Any) -> list[Tenant]:
     """Two fresh tenants by this order, at the same time."""
     orders = MODELS.prepare(
-        [TenantOrder.model_validate({"name": nonce("t"), **order}) for _ in range(2)]
+        [TenantSpec.model_validate({"name": nonce("t"), **order}) for _ in range(2)]
     )
     with ThreadPoolExecutor(2) as pool:
         return list(pool.map(lambda one: MODELS.create(cluster, one), orders))
@@ -200,7 +200,7 @@ def mapping_of(cluster: Cluster, tenants: list[Tenant], folder: Path) -> Path:
             "users": [{"name": one["name"], "user": user} for one in kubeconfig["users"]],
         }
         (folder / f"{tenant.name}.kubeconfig").write_text(yaml.safe_dump(theirs))
-        assert tenant.order is not None
+        assert tenant.spec is not None
         listed.append(
             {
                 "name": tenant.name,
@@ -326,7 +326,7 @@ def test_a_foreign_namespace_is_refused(model: str, east: Cluster, controllers: 
     east.guard.namespaces.discard(name)
     before = namespaces.get(name)
     (order,) = MODELS.prepare(
-        [TenantOrder.model_validate({"model": model, "name": name, **_template(model)})]
+        [TenantSpec.model_validate({"model": model, "name": name, **_template(model)})]
     )
     with pytest.raises(
         UsageError, match="already exists and was not created by this run; nothing was changed"
@@ -353,7 +353,7 @@ def test_unusable_personas_are_reported_at_once(
     (tmp_path / "nobody.yaml").write_text(yaml.safe_dump(nobody))
     personas = {"admin": {"user": "alice"}, "viewer": {"kubeconfig": str(tmp_path / "nobody.yaml")}}
     data = {"model": "existing", "name": "gone", "namespaces": ["gone"], "personas": personas}
-    (order,) = MODELS.prepare([TenantOrder.model_validate(data)])
+    (order,) = MODELS.prepare([TenantSpec.model_validate(data)])
     with pytest.raises(EnvironmentFailure) as caught:
         MODELS.create(east, order)
     said = str(caught.value)
@@ -407,7 +407,7 @@ def test_a_tenant_that_is_no_good_is_not_awaited(
         {"model": "tenant-crd", "name": nonce("t"), "template": tmp_path / name, "deadline": 0.5}
         for name in ("silent", "wrong")
     ]
-    silent, wrong = MODELS.prepare(map(TenantOrder.model_validate, orders))
+    silent, wrong = MODELS.prepare(map(TenantSpec.model_validate, orders))
     with pytest.raises(EnvironmentFailure, match="check that the Tenant controller is running"):
         MODELS.create(east, silent)
     east.resource(API, KIND).delete(silent.name)

@@ -11,7 +11,7 @@ import pytest
 import yaml
 
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import LABEL_OWNER, LABEL_RUN, Run, nonce
 from pytest_k8sha.core.runtime.processes import ProcessId
@@ -131,7 +131,7 @@ def source(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Source]:
         )
         home.cluster, models, template = cluster, Models(), bundled("fixtures", "tenants", "good")
         cluster.apply([bundled("fixtures", "policies", f"{name}.yaml") for name in POLICIES])
-        for order in models.prepare(TenantOrder(name=name, template=template) for name in TENANTS):
+        for order in models.prepare(TenantSpec(name=name, template=template) for name in TENANTS):
             cluster.apply(pod_variants.deployment(models.create(cluster, order), name="app"))
         shop = bundled("fixtures", "workloads", "good.yaml").read_text()
         cluster.apply(list(yaml.safe_load_all(f"{shop}\n---{LEAK}---{FLAWS}")))

@@ -10,7 +10,7 @@ import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.base import Faults
-from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.errors import NotEvaluated, RequestError, UsageError, WaitTimeout
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.settings import bundled
@@ -93,7 +93,7 @@ def test_the_network_of_a_single_node_is_judged(elsewhere: Elsewhere) -> None:
     """Two good tenants on one node pass what can be seen there; ways to another node are left out, in words."""
     west = elsewhere.fleet["west"]
     good = bundled("fixtures", "tenants", "good")
-    tenants = [establish(west, TenantOrder(name=nonce(letter), template=good)) for letter in "ab"]
+    tenants = [establish(west, TenantSpec(name=nonce(letter), template=good)) for letter in "ab"]
     found = survey(west, tenants, routes=(Route.POD_IP, Route.SERVICE_IP))
     for check in (same_tenant, cross_tenant):
         judge = Judge()

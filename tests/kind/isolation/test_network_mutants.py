@@ -14,7 +14,7 @@ import yaml
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.patches import merge
 from pytest_k8sha.core.model import Verdict, nonce
@@ -146,7 +146,7 @@ class Setups:
                 self.cluster.delete_namespace(tenant.namespace, wait=False)
 
     def _neighbour(self) -> Tenant:
-        return establish(self.cluster, TenantOrder(name=nonce("n"), template=GOOD))
+        return establish(self.cluster, TenantSpec(name=nonce("n"), template=GOOD))
 
     def _make(self, name: str, shared: Tenant | None) -> Setup:
         """The good set-up is a tenant that declares all there is. A mutant that changes its neighbour has its own."""
@@ -164,7 +164,7 @@ class Setups:
         folder = self.folder / name.replace("/", "-")
         folder.mkdir()
         tenant = establish(
-            self.cluster, TenantOrder(name=nonce("t"), template=_template(mutant, folder, values))
+            self.cluster, TenantSpec(name=nonce("t"), template=_template(mutant, folder, values))
         )
         return Setup(name, mutant, tenant, neighbour)
 

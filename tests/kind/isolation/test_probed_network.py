@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.clock import epoch
 from pytest_k8sha.core.errors import ImpactRefused, NotEvaluated
 from pytest_k8sha.core.model import Impact, Run, Verdict
@@ -69,7 +69,7 @@ def mapped(cluster: Cluster, folder: Path, namespaces: list[str], **keys: Any) -
     (folder / "tenants.yaml").write_text(yaml.safe_dump({"tenants": entries}))
     model = ExistingModel()
     orders = model.prepare(
-        TenantOrder.model_validate({"model": "existing", "mapping": folder / "tenants.yaml"})
+        TenantSpec.model_validate({"model": "existing", "mapping": folder / "tenants.yaml"})
     )
     return [model.describe(cluster, order) for order in orders]
 

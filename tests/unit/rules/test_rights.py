@@ -14,7 +14,7 @@ import yaml
 from click.testing import CliRunner, Result
 
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.clusters.spec import PersonaOrder
+from pytest_k8sha.clusters.spec import PersonaSpec
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.safety.guard import CONNECTING, Target
 from pytest_k8sha.core.text import plural_of
@@ -205,8 +205,8 @@ def test_only_the_identities_of_a_mapping_may_be_impersonated(tmp_path: Path) ->
     assert names["serviceaccounts"] == {"app"}
     cluster: Any = None  # the groups of these two are known without one
     orders = {
-        "admin": PersonaOrder.model_validate({"user": "alice", "groups": ["acme-admins"]}),
-        "workload": PersonaOrder.model_validate({"serviceAccount": "app"}),
+        "admin": PersonaSpec.model_validate({"user": "alice", "groups": ["acme-admins"]}),
+        "workload": PersonaSpec.model_validate({"serviceAccount": "app"}),
     }
     personas = [
         template.persona(cluster, name, order, "acme-prod") for name, order in orders.items()

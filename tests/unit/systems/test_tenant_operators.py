@@ -12,7 +12,7 @@ import yaml
 
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.changes import managed_by
-from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.registry import System
@@ -329,7 +329,7 @@ def test_a_fix_names_the_operator_that_would_revert_it(
 
 @pytest.mark.parametrize("model", ["capsule", "hnc", "rancher"])
 def test_a_default_tenant_has_two_namespaces_and_may_create_more(model: str) -> None:
-    (order,) = Models().prepare([TenantOrder(name="acme", model=model)])
+    (order,) = Models().prepare([TenantSpec(name="acme", model=model)])
     assert (len(order.namespaces), {"namespaces", "lifecycle"} & set(order.promises)) == (
         2,
         {"lifecycle"},
@@ -376,7 +376,7 @@ def test_a_wrong_template_is_rejected(
     folder = Path(shutil.copytree(Models().get(model).default, tmp_path / "template"))
     (folder / file).write_text((folder / file).read_text().replace(old, new))
     with pytest.raises(FileProblems) as raised:
-        Models().prepare([TenantOrder(name="acme", model=model, template=folder)])
+        Models().prepare([TenantSpec(name="acme", model=model, template=folder)])
     assert message in str(raised.value)
 
 

@@ -10,7 +10,7 @@ from typing import Any
 from pydantic import BaseModel, ConfigDict, Field, field_validator
 
 from pytest_k8sha.clusters.kube import kubeconfig
-from pytest_k8sha.clusters.spec import NAME, NAMESPACE, Expectations, PersonaOrder, TenantOrder
+from pytest_k8sha.clusters.spec import NAME, NAMESPACE, Expectations, PersonaSpec, TenantSpec
 from pytest_k8sha.core.errors import FileProblem, FileProblems, UsageError
 from pytest_k8sha.core.yaml_io.documents import parse_file, single_mapping
 from pytest_k8sha.core.yaml_io.models import message_of, validate
@@ -28,7 +28,7 @@ class Mapped(BaseModel):
     namespaces: list[str] = Field(
         min_length=1, description="the tenant's namespaces, the main one first"
     )
-    personas: dict[str, PersonaOrder] = Field(
+    personas: dict[str, PersonaSpec] = Field(
         min_length=1, description="role → identity and how to act as it"
     )
     expects: Expectations | None = Field(
@@ -159,9 +159,9 @@ def merged(files: Iterable[MappingFile]) -> MappingFile:
     )
 
 
-def order_of(tenant: Mapped) -> TenantOrder:
+def order_of(tenant: Mapped) -> TenantSpec:
     """Converts a mapped tenant to the tenant spec of a fleet."""
-    return TenantOrder.model_validate({"model": "existing", **tenant.model_dump()})
+    return TenantSpec.model_validate({"model": "existing", **tenant.model_dump()})
 
 
 def impersonated(tenants: Iterable[Mapped]) -> dict[str, set[str]]:

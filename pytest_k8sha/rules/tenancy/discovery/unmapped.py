@@ -14,14 +14,14 @@ from pytest_k8sha.rules.tenancy.models.existing import ExistingModel, ExistingOp
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.spec import TenantOrder
+    from pytest_k8sha.clusters.spec import TenantSpec
 
 SHOWN = 10
 
 
 def proposed(
     cluster: Cluster, platform: Mapping[str, str] | None = None
-) -> tuple[list[TenantOrder], str]:
+) -> tuple[list[TenantSpec], str]:
     """Returns the proposed tenants of a cluster that has no mapping, and a note on how they were found. Raises
     `NotEvaluated` if there are no tenants, and `RequestError`."""
     entries = proposal.read(cluster, platform=platform).tenants
@@ -44,7 +44,7 @@ def proposed(
     return [mapping.order_of(tenant) for tenant in tenants], note
 
 
-def _mapping_files(orders: Sequence[TenantOrder]) -> list[Path]:
+def _mapping_files(orders: Sequence[TenantSpec]) -> list[Path]:
     """Returns the mapping files of which all tenants are used: their order names no single tenant."""
     paths = []
     for order in orders:
@@ -55,7 +55,7 @@ def _mapping_files(orders: Sequence[TenantOrder]) -> list[Path]:
     return paths
 
 
-def platform_matcher(orders: Sequence[TenantOrder]) -> Callable[[str], bool]:
+def platform_matcher(orders: Sequence[TenantSpec]) -> Callable[[str], bool]:
     """Returns a test for the namespaces that the mapping files list under ``platform``. Raises `FileProblems`."""
     files = [mapping.read_file(path) for path in _mapping_files(orders)]
     return lambda namespace: any(file.is_platform(namespace) for file in files)
@@ -78,7 +78,7 @@ def _cluster_option(cluster: Cluster) -> str:
     return f"{cluster.name}=context{context}{kubeconfig}"
 
 
-def notes(cluster: Cluster, orders: Sequence[TenantOrder]) -> list[str]:
+def notes(cluster: Cluster, orders: Sequence[TenantSpec]) -> list[str]:
     """Returns a note about the namespaces listed neither under a tenant nor under ``platform``, if an entire mapping
     file is used. A read error is returned as a note instead of raised."""
     paths = _mapping_files(orders)

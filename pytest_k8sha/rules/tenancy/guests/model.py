@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, ClassVar, cast
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from pytest_k8sha.clusters.spec import PersonaOrder, TenantOrder
+from pytest_k8sha.clusters.spec import PersonaSpec, TenantSpec
 from pytest_k8sha.core.errors import EnvironmentFailure, RequestError, UsageError, WaitTimeout
 from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.model import LABEL_RUN, Impact, nonce
@@ -53,14 +53,14 @@ class Guest(Tenant):
     """
 
     model: GuestModel
-    order: TenantOrder
+    spec: TenantSpec
 
     def __str__(self) -> str:
         return f"guest {self.name}"
 
     @property
     def options(self) -> GuestOptions:
-        return self.model.options_of(self.order)
+        return self.model.options_of(self.spec)
 
     @property
     def aliases(self) -> frozenset[str]:
@@ -114,7 +114,7 @@ class GuestModel(ABC):
     def default(self) -> str:
         return str(self.default_template or "")
 
-    def options_of(self, order: TenantOrder) -> GuestOptions:
+    def options_of(self, order: TenantSpec) -> GuestOptions:
         return cast("GuestOptions", self.options.model_validate(order.keys))
 
     @abstractmethod
@@ -129,11 +129,11 @@ class GuestModel(ABC):
         """Returns the label values that mark the guest's objects outside its namespaces."""
         return frozenset()
 
-    def personas(self, name: str) -> dict[str, PersonaOrder]:  # noqa: ARG002 - a subclass uses it
+    def personas(self, name: str) -> dict[str, PersonaSpec]:  # noqa: ARG002 - a subclass uses it
         """Returns the identities on the host of an existing guest that names none."""
-        return {"workload": PersonaOrder(serviceAccount="default")}
+        return {"workload": PersonaSpec(serviceAccount="default")}
 
-    def prepare(self, order: TenantOrder) -> list[TenantOrder]:
+    def prepare(self, order: TenantSpec) -> list[TenantSpec]:
         """Validates the spec of a new or an existing guest, and fills in its defaults. Raises `UsageError`."""
         options = self.options_of(order)
         if options.existing:
@@ -165,7 +165,7 @@ class GuestModel(ABC):
         filled, _ = template.prepare(order)
         return [filled.model_copy(update={"promises": promised(filled, self.promises)})]
 
-    def create(self, cluster: Cluster, order: TenantOrder) -> Guest:
+    def create(self, cluster: Cluster, order: TenantSpec) -> Guest:
         """Creates a guest and waits for its API server. For an existing guest, only verifies that it exists."""
         guest = self.describe(cluster, order)
         exists = self.find(guest) is not None
@@ -196,7 +196,7 @@ class GuestModel(ABC):
             raise EnvironmentFailure(str(error), remedy=remedy) from error
         return guest
 
-    def describe(self, cluster: Cluster, order: TenantOrder) -> Guest:
+    def describe(self, cluster: Cluster, order: TenantSpec) -> Guest:
         existing = self.options_of(order).existing
         personas = {
             role: template.persona(
@@ -204,9 +204,7 @@ class GuestModel(ABC):
             )
             for role, persona in order.personas.items()
         }
-        return Guest(
-            cluster, order.name, tuple(order.namespaces), personas, order=order, model=self
-        )
+        return Guest(cluster, order.name, tuple(order.namespaces), personas, spec=order, model=self)
 
     def delete(self, tenant: Tenant) -> None:
         """Deletes the guest's object first and waits for it, because its finalizers need the other objects."""

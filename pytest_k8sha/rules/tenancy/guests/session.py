@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.clusters.cleanup.undo_names import GUEST_OBJECT
-from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.errors import KindNotServed, NotEvaluated, UsageError
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import Impact, nonce
@@ -40,7 +40,7 @@ class GuestSession:
         owner of an existing guest has not allowed it, or if the guest does not serve the kind."""
         guest = self.guest
         resource = self.client.resource(manifest["apiVersion"], manifest["kind"])
-        if guest.options.existing and not guest.order.allowProbes:
+        if guest.options.existing and not guest.spec.allowProbes:
             remedy = "set `allowProbes: true` for the tenant"
             raise NotEvaluated("the check creates objects in the guest", remedy=remedy)
 
@@ -49,7 +49,7 @@ class GuestSession:
         if guest.options.existing:  # a guest of the run is deleted with all of its objects
             details = {
                 "of": GUEST_OBJECT,
-                "tenant": guest.order.model_dump(mode="json"),
+                "tenant": guest.spec.model_dump(mode="json"),
                 "path": path,
             }
             entry = undo.begin(
@@ -106,7 +106,7 @@ def delete_object(host: Cluster, details: Mapping[str, Any]) -> None:
     """Deletes an object that a killed run left in an existing guest."""
     from pytest_k8sha.rules.tenancy.models.registry import Models
 
-    guest = Models().describe(host, TenantOrder.model_validate(details["tenant"]))
+    guest = Models().describe(host, TenantSpec.model_validate(details["tenant"]))
     if not isinstance(guest, Guest):
         raise UsageError("the journal names a tenant that is not a guest", value=guest.name)
     if guest.model.find(guest) is None:

@@ -10,7 +10,7 @@ from pytest_k8sha.rules.tenancy.promises import PROMISES
 from pytest_k8sha.rules.tenancy.tenant import TenancyModel
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.spec import TenantOrder
+    from pytest_k8sha.clusters.spec import TenantSpec
 
 __all__ = ["PROMISES", "TenancyModel", "check_promises", "promised"]
 
@@ -22,7 +22,7 @@ def check_promises(words: Iterable[str]) -> None:
             raise UsageError("unknown promise of a tenancy model", value=promise, allowed=PROMISES)
 
 
-def promised(order: TenantOrder, made: Iterable[str]) -> list[str]:
+def promised(order: TenantSpec, made: Iterable[str]) -> list[str]:
     """Returns the promises listed in a tenant spec, or by default those of its model. Raises `UsageError` for one that
     is unknown, or that the model does not support."""
     allowed = sorted(made)

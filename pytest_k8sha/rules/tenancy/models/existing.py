@@ -16,7 +16,7 @@ from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.spec import TenantOrder
+    from pytest_k8sha.clusters.spec import TenantSpec
 
 
 class ExistingOptions(BaseModel):
@@ -41,7 +41,7 @@ class ExistingModel:
     default = ""
     several = 1
 
-    def prepare(self, order: TenantOrder) -> list[TenantOrder]:
+    def prepare(self, order: TenantSpec) -> list[TenantSpec]:
         """Returns a spec for each selected tenant of the mapping file, or the spec itself if it names no file."""
         options = ExistingOptions.model_validate(order.keys)
         if order.template or order.overlays:
@@ -84,14 +84,14 @@ class ExistingModel:
             for t in tenants
         ]
 
-    def _filled(self, order: TenantOrder) -> TenantOrder:
+    def _filled(self, order: TenantSpec) -> TenantSpec:
         update = {
             "namespaces": order.namespaces or [order.name],
             "promises": promised(order, self.promises),
         }
         return order.model_copy(update=update)
 
-    def create(self, cluster: Cluster, order: TenantOrder) -> Tenant:
+    def create(self, cluster: Cluster, order: TenantSpec) -> Tenant:
         """Verifies that the tenant matches its description. Raises `EnvironmentFailure` with all mismatches."""
         tenant = self.describe(cluster, order)
         namespaces = cluster.resource("v1", "Namespace")
@@ -108,7 +108,7 @@ class ExistingModel:
             )
         return tenant
 
-    def describe(self, cluster: Cluster, order: TenantOrder) -> Tenant:
+    def describe(self, cluster: Cluster, order: TenantSpec) -> Tenant:
         personas = {
             role: template.persona(
                 cluster, role, persona_order, order.namespaces[0], impersonated=True
@@ -116,7 +116,7 @@ class ExistingModel:
             for role, persona_order in order.personas.items()
         }
         return Tenant(
-            cluster, order.name, tuple(order.namespaces), personas, order=order, model=self
+            cluster, order.name, tuple(order.namespaces), personas, spec=order, model=self
         )
 
     def delete(self, tenant: Tenant) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.spec import NoKeys, TenantOrder
+from pytest_k8sha.clusters.spec import NoKeys, TenantSpec
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.settings import bundled
@@ -33,7 +33,7 @@ class NamespaceModel:
     def default(self) -> str:
         return str(bundled("fixtures", "tenants", "good"))
 
-    def prepare(self, order: TenantOrder) -> list[TenantOrder]:
+    def prepare(self, order: TenantSpec) -> list[TenantSpec]:
         if not order.name and not order.template:
             raise UsageError("a tenant without a template must already exist, so it needs a name")
 
@@ -42,10 +42,10 @@ class NamespaceModel:
         promises = self.promises if filled.template else self.promises - {"lifecycle"}
         return [filled.model_copy(update={"promises": promised(filled, promises)})]
 
-    def create(self, cluster: Cluster, order: TenantOrder) -> Tenant:
+    def create(self, cluster: Cluster, order: TenantSpec) -> Tenant:
         return template.establish(cluster, order, self)
 
-    def describe(self, cluster: Cluster, order: TenantOrder) -> Tenant:
+    def describe(self, cluster: Cluster, order: TenantSpec) -> Tenant:
         return template.describe(cluster, order, self)
 
     def delete(self, tenant: Tenant) -> None:

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from fractions import Fraction
 
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.spec import TenantOrder
+    from pytest_k8sha.clusters.spec import TenantSpec
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 
@@ -74,7 +74,7 @@ class OperatedModel(ABC):
     def default(self) -> str:
         return str(self.folder)
 
-    def prepare(self, order: TenantOrder) -> list[TenantOrder]:
+    def prepare(self, order: TenantSpec) -> list[TenantSpec]:
         update: dict[str, Any] = {
             "name": order.name or nonce("tenant"),
             "template": order.template or self.folder,
@@ -94,7 +94,7 @@ class OperatedModel(ABC):
 
         return [filled.model_copy(update={"promises": promised(filled, self.promises)})]
 
-    def create(self, cluster: Cluster, order: TenantOrder) -> Tenant:
+    def create(self, cluster: Cluster, order: TenantSpec) -> Tenant:
         filled, objects = template.prepare(order)
         tenant = self.describe(cluster, filled)
         cluster.client.discovery.forget()  # the manifests of `apply` may have added the CRD
@@ -120,7 +120,7 @@ class OperatedModel(ABC):
             template.await_quotas(cluster, namespace)
         return tenant
 
-    def describe(self, cluster: Cluster, order: TenantOrder) -> Tenant:
+    def describe(self, cluster: Cluster, order: TenantSpec) -> Tenant:
         return template.describe(cluster, order, self)
 
     def main_objects(self, objects: Sequence[Object]) -> list[Object]:
@@ -131,7 +131,7 @@ class OperatedModel(ABC):
             if (obj["apiVersion"], obj["kind"]) == (self.api_version, self.kind)
         ]
 
-    def template_problems(self, order: TenantOrder, main: Sequence[Object]) -> list[str]:
+    def template_problems(self, order: TenantSpec, main: Sequence[Object]) -> list[str]:
         """Returns what is wrong with the template's objects of the main kind."""
         if [name_of(obj) for obj in main] == [order.name]:
             return []
@@ -159,7 +159,7 @@ class OperatedModel(ABC):
 
     def wait(self, tenant: Tenant, pending: Callable[[], str]) -> None:
         """Waits until ``pending`` returns an empty string. Raises `EnvironmentFailure` with its last text."""
-        options = OperatorOptions.model_validate(tenant.order.keys if tenant.order else {})
+        options = OperatorOptions.model_validate(tenant.spec.keys if tenant.spec else {})
         goal = f"{self.operator} has set up {tenant}"
         try:
             await_no_problem(pending, goal=goal, timeout=options.deadline)

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.errors import FileProblems, UsageError
 from pytest_k8sha.core.registry import ExtensionPoint, has_third_party_systems
 from pytest_k8sha.rules.tenancy.tenant import TenancyModel, Tenant
@@ -77,10 +77,10 @@ class Models:
             {"model": name, model.argument: argument or model.default} for _ in range(model.several)
         ]
 
-    def prepare(self, orders: Iterable[TenantOrder]) -> list[TenantOrder]:
+    def prepare(self, orders: Iterable[TenantSpec]) -> list[TenantSpec]:
         """Expands the specs into one per tenant. Raises `FileProblems` with the validation errors of all files, and
         `UsageError` when two tenants share a name or a namespace."""
-        prepared: list[TenantOrder] = []
+        prepared: list[TenantSpec] = []
         problems = []
         for order in orders:
             try:
@@ -104,14 +104,14 @@ class Models:
             )
         return prepared
 
-    def ordinary(self, name: str, overlays: Iterable[Path] = ()) -> TenantOrder:
+    def ordinary(self, name: str, overlays: Iterable[Path] = ()) -> TenantSpec:
         """Returns the spec of a default tenant, as created when none is declared: default model, good template."""
         data = {**self.shorthand(DEFAULT)[0], "name": name, "overlays": list(overlays)}
-        (order,) = self.prepare([TenantOrder.model_validate(data)])
+        (order,) = self.prepare([TenantSpec.model_validate(data)])
         return order
 
-    def create(self, cluster: Cluster, order: TenantOrder) -> Tenant:
+    def create(self, cluster: Cluster, order: TenantSpec) -> Tenant:
         return self.get(order.model).create(cluster, order)
 
-    def describe(self, cluster: Cluster, order: TenantOrder) -> Tenant:
+    def describe(self, cluster: Cluster, order: TenantSpec) -> Tenant:
         return self.get(order.model).describe(cluster, order)

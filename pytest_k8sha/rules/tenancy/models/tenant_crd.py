@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from pytest_k8sha.clusters.spec import Expectations, TenantOrder
+from pytest_k8sha.clusters.spec import Expectations, TenantSpec
 from pytest_k8sha.core.errors import (
     ApiError,
     EnvironmentFailure,
@@ -66,7 +66,7 @@ class TenantCrdModel:
     def default(self) -> str:
         return str(bundled("fixtures", "tenants", "tenant-crd"))
 
-    def prepare(self, order: TenantOrder) -> list[TenantOrder]:
+    def prepare(self, order: TenantSpec) -> list[TenantSpec]:
         folder = order.template or bundled("fixtures", "tenants", "tenant-crd")
         update = {"name": order.name or nonce("tenant"), "template": folder}
         filled, objects = template.prepare(order.model_copy(update=update))
@@ -86,7 +86,7 @@ class TenantCrdModel:
 
         return [filled.model_copy(update={"promises": promised(filled, promises)})]
 
-    def create(self, cluster: Cluster, order: TenantOrder) -> Tenant:
+    def create(self, cluster: Cluster, order: TenantSpec) -> Tenant:
         options = TenantCrdOptions.model_validate(order.keys)
         filled, objects = template.prepare(order)
         body = self._object(filled, objects)
@@ -113,7 +113,7 @@ class TenantCrdModel:
         cluster.apply([o for o in objects if o is not body], order.namespaces[0])
         return self.describe(cluster, filled)
 
-    def describe(self, cluster: Cluster, order: TenantOrder) -> Tenant:
+    def describe(self, cluster: Cluster, order: TenantSpec) -> Tenant:
         return template.describe(cluster, order, self)
 
     def delete(self, tenant: Tenant) -> None:
@@ -140,7 +140,7 @@ class TenantCrdModel:
             ) from error
 
     @staticmethod
-    def _object(order: TenantOrder, objects: list[Object]) -> Object:
+    def _object(order: TenantSpec, objects: list[Object]) -> Object:
         """Returns the template's Tenant object, which must be the only one and must match ``tenant.yaml``."""
         tenants = [
             o for o in objects if o["kind"] == KIND and o["apiVersion"].startswith(f"{GROUP}/")

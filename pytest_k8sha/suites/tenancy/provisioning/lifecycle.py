@@ -39,7 +39,7 @@ from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.spec import TenantOrder
+    from pytest_k8sha.clusters.spec import TenantSpec
     from pytest_k8sha.core.fix import Fix
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.tenant import TenancyModel, Tenant
@@ -336,9 +336,9 @@ class TenantTemplate:
     """Tenants of one model and template, so that a check can create another one."""
 
     model: TenancyModel
-    order: TenantOrder
+    order: TenantSpec
 
-    def another(self, name: str) -> TenantOrder:
+    def another(self, name: str) -> TenantSpec:
         """Returns the spec for another tenant. The original spec names its own namespaces and users."""
         update: dict[str, Any] = {
             "name": name,
@@ -356,8 +356,8 @@ def templates_in_use(tenants: Sequence[Tenant]) -> list[TenantTemplate]:
     require_created_tenants(tenants)
     templates: dict[tuple[str, ...], TenantTemplate] = {}
     for tenant in tenants:
-        if tenant.order and tenant.model and "lifecycle" in tenant.promises:
-            order = tenant.order
+        if tenant.spec and tenant.model and "lifecycle" in tenant.promises:
+            order = tenant.spec
             key = (order.model, str(order.template), *map(str, order.overlays), str(order.keys))
             templates.setdefault(key, TenantTemplate(tenant.model, order))
 

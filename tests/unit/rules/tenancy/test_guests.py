@@ -8,7 +8,7 @@ from typing import Any, cast
 
 import pytest
 
-from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.errors import EnvironmentFailure, FileProblems, UsageError
 from pytest_k8sha.rules import denial
 from pytest_k8sha.rules.judge import Judge
@@ -27,8 +27,8 @@ QUOTA = (
 )
 
 
-def prepared(**fields: Any) -> TenantOrder:
-    (order,) = Models().prepare([TenantOrder.model_validate(fields)])
+def prepared(**fields: Any) -> TenantSpec:
+    (order,) = Models().prepare([TenantSpec.model_validate(fields)])
     return order
 
 

@@ -195,9 +195,7 @@ def test_a_selector_waits_for_the_expected_number_of_pods(fake_clock: None) -> N
 def test_a_client_pod_runs_without_being_ready(fake_clock: None) -> None:
     cluster = cluster_with(UNSCHEDULABLE, {"phase": "Running"})
     order, expects = SimpleNamespace(allowProbes=True), SimpleNamespace(labels={})
-    tenant: Any = SimpleNamespace(
-        cluster=cluster, namespaces=["shop"], order=order, expects=expects
-    )
+    tenant: Any = SimpleNamespace(cluster=cluster, namespaces=["shop"], spec=order, expects=expects)
     with client_pods.created(tenant, "shop") as pod:
         pod.await_running()
         assert cluster.guard.own == {("", "pods", f"shop/{pod.name}")}

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
@@ -26,7 +26,7 @@ ACME = Tenant(
         "admin": Persona(None, "admin", user="acme-admin", groups=("acme:admins", "staff")),  # type: ignore[arg-type]
         "workload": Persona(None, "workload", account="app", namespace="acme"),  # type: ignore[arg-type]
     },
-    order=TenantOrder(name="acme"),
+    spec=TenantSpec(name="acme"),
 )
 WORDS = identifiers_of(ACME)
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy.permissions import grants
@@ -20,9 +20,9 @@ PLATFORM = {"kind": "Group", "name": "sre"}
 
 
 def tenant(name: str, *members: str) -> Tenant:
-    order = TenantOrder.model_validate({"name": name, "expects": {"members": [*members]}})
+    order = TenantSpec.model_validate({"name": name, "expects": {"members": [*members]}})
     developer = Persona(None, "developer", user=f"{name}-dev", groups=(f"{name}:devs",))  # type: ignore[arg-type]
-    return Tenant(None, name, (name,), {"developer": developer}, order=order)  # type: ignore[arg-type]
+    return Tenant(None, name, (name,), {"developer": developer}, spec=order)  # type: ignore[arg-type]
 
 
 def judged(*subjects: dict[str, Any], members: tuple[str, ...] = ()) -> Judge:

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from pydantic import BaseModel
 
 from pytest_k8sha.clusters.providers.registry import Registry
-from pytest_k8sha.clusters.spec import NoKeys, TenantOrder, from_file, from_options
+from pytest_k8sha.clusters.spec import NoKeys, TenantSpec, from_file, from_options
 from pytest_k8sha.core.errors import FileProblems, UsageError
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.rules.catalogue import Catalogue
@@ -71,7 +71,7 @@ def mapped(tmp_path: Path) -> Path:
 def test_a_mapping_names_several_tenants(mapped: Path) -> None:
     """One order stands for every tenant of the file, with its promises, and a name picks one."""
     acme, globex = MODELS.prepare(
-        [TenantOrder.model_validate({"model": "existing", "mapping": str(mapped)})]
+        [TenantSpec.model_validate({"model": "existing", "mapping": str(mapped)})]
     )
     assert (acme.name, acme.namespaces, acme.model) == (
         "acme",
@@ -82,8 +82,8 @@ def test_a_mapping_names_several_tenants(mapped: Path) -> None:
     assert set(acme.promises) == set(PROMISES) - {"lifecycle", "object"}
     assert globex.promises == ["network", "quota"]
     order = {"model": "existing", "mapping": str(mapped), "name": "globex"}
-    assert [o.name for o in MODELS.prepare([TenantOrder.model_validate(order)])] == ["globex"]
-    again = TenantOrder.model_validate(acme.model_dump(mode="json"))
+    assert [o.name for o in MODELS.prepare([TenantSpec.model_validate(order)])] == ["globex"]
+    again = TenantSpec.model_validate(acme.model_dump(mode="json"))
     assert MODELS.prepare([again]) == [again]
 
 
@@ -215,14 +215,14 @@ def test_models_are_named_on_the_command_line(mapped: Path) -> None:
 def test_an_order_that_cannot_be_meant(order: dict[str, Any], said: str) -> None:
     """Each is refused before any cluster is touched, with its value and what is allowed."""
     with pytest.raises(UsageError, match=said):
-        MODELS.prepare([TenantOrder.model_validate(order)])
+        MODELS.prepare([TenantSpec.model_validate(order)])
 
 
 def test_two_tenants_share_nothing() -> None:
     """Neither a name nor a namespace."""
     one = {"personas": {"viewer": {"user": "u"}}}
     orders = [
-        TenantOrder.model_validate({**one, "name": name, "namespaces": ["shared"]})
+        TenantSpec.model_validate({**one, "name": name, "namespaces": ["shared"]})
         for name in ("a", "b")
     ]
     with pytest.raises(UsageError, match=r"two tenants share a namespace.*'shared'"):

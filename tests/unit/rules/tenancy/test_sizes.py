@@ -12,7 +12,7 @@ import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from pytest_k8sha.clusters.spec import Expectations, TenantOrder
+from pytest_k8sha.clusters.spec import Expectations, TenantSpec
 from pytest_k8sha.core.errors import ApiError, UsageError
 from pytest_k8sha.core.kubernetes import quota_scopes
 from pytest_k8sha.core.kubernetes.quantity import format_quantity, parse
@@ -26,9 +26,9 @@ from tests.unit.uncached import uncached
 
 
 def _tenant(**expects: Any) -> Tenant:
-    order = TenantOrder(name="acme", expects=Expectations.model_validate(expects))
+    order = TenantSpec(name="acme", expects=Expectations.model_validate(expects))
     cluster: Any = SimpleNamespace(state=SimpleNamespace(provider="local"))
-    return Tenant(cluster, "acme", ("acme",), {}, order=order)
+    return Tenant(cluster, "acme", ("acme",), {}, spec=order)
 
 
 @pytest.mark.parametrize(

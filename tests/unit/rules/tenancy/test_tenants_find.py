@@ -15,7 +15,7 @@ from pytest_k8sha.cli.app import app
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.clusters.providers.registry import Registry
-from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.core.model import LABEL_RUN, Impact, Run
 from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
@@ -321,7 +321,7 @@ def test_a_run_notes_what_its_mapping_misses(cluster: dict[str, Any], tmp_path: 
     for name in ("oil", "gas"):
         (tmp_path / f"{name}.yaml").write_text(f"tenants:\n- {tenant.replace('NAME', name)}\n")
     files = [
-        TenantOrder.model_validate({"model": "existing", "mapping": tmp_path / f"{n}.yaml"})
+        TenantSpec.model_validate({"model": "existing", "mapping": tmp_path / f"{n}.yaml"})
         for n in ("oil", "gas")
     ]
     run = Run("r", "me", 0)
@@ -335,7 +335,7 @@ def test_a_run_notes_what_its_mapping_misses(cluster: dict[str, Any], tmp_path: 
     cluster[f"/apis/{RBAC}/v1/rolebindings"] = {"items": []}
     (note,) = unmapped.notes(client, files)
     assert "has the namespaces web, so the tenancy checks skip them" in note
-    web = TenantOrder(model="existing", name="web")
+    web = TenantSpec(model="existing", name="web")
     assert unmapped.notes(client, [*files, web]) == []
     assert unmapped.notes(client, [files[0].model_copy(update={"name": "oil"})]) == []
 

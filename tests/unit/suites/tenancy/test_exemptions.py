@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.model import Verdict
@@ -85,8 +85,8 @@ def tenant(
         guard=SimpleNamespace(owns=lambda _: True),
         resource=lambda *_: Objects(),
     )
-    order = TenantOrder.model_validate({"expects": EXPECTS})
-    made = Tenant(uncached(cluster), "acme", namespaces, {p.name: p for p in people}, order=order)  # type: ignore[arg-type,misc]
+    order = TenantSpec.model_validate({"expects": EXPECTS})
+    made = Tenant(uncached(cluster), "acme", namespaces, {p.name: p for p in people}, spec=order)  # type: ignore[arg-type,misc]
     made.accounts = list  # type: ignore[method-assign]
     return made
 

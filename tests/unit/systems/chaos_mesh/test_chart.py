@@ -26,7 +26,7 @@ def local_chart(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     Path("values.yaml").write_text("timezone: UTC\n")
 
 
-def parse(description: str) -> spec.ClusterOrder:
+def parse(description: str) -> spec.ClusterSpec:
     return spec.from_options([f"dev={description}"], Registry()).clusters["dev"]
 
 

@@ -84,7 +84,7 @@ def handshake(
 
 def are_allowed(tenant: Tenant) -> bool:
     """Whether the tenant's owner has allowed probe pods in its namespaces."""
-    return bool(tenant.order and tenant.order.allowProbes)
+    return bool(tenant.spec and tenant.spec.allowProbes)
 
 
 @contextmanager

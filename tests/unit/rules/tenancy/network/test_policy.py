@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.rules.tenancy.network.policy import load, of
 from pytest_k8sha.rules.tenancy.template import prepare
@@ -144,7 +144,7 @@ def test_a_template_with_a_policy_that_cannot_be_meant(tmp_path: Path) -> None:
         "apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nmetadata: {name: deny, namespace: '${tenant}'}\n"
         "spec:\n  podSelector: {}\n  policyType: [Ingress]\n"
     )
-    order = TenantOrder(name="blue", template=tmp_path)
+    order = TenantSpec(name="blue", template=tmp_path)
     with pytest.raises(FileProblems, match=r"network\.yaml:6: spec\.policyType: is not known"):
         prepare(order)
     bad.write_text("kind: NetworkPolicy\nspec: [\n")

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.rules.judge import Judge
@@ -46,10 +46,10 @@ def surveyed(
         n: Namespace(n, {"kubernetes.io/metadata.name": n, **labels.get(n, {})}) for n in names
     }
     probes = {n: [Pod(f"{n}-probe", known[n], f"10.244.0.{i}")] for i, n in enumerate(names, 1)}
-    order = TenantOrder.model_validate(
+    order = TenantSpec.model_validate(
         {"expects": {"labels": {"tenant": "x"}, "visitors": [VISITOR]}}
     )
-    tenants = [Tenant(None, of[0], of, {}, order=order) for of in (spaces, ("globex",))]  # type: ignore[arg-type]
+    tenants = [Tenant(None, of[0], of, {}, spec=order) for of in (spaces, ("globex",))]  # type: ignore[arg-type]
     ground = SimpleNamespace(
         nodes=[NODE1, NODE2], pods=probes, namespaces=known, host=[], every=[], sctp=[]
     )
