@@ -1,10 +1,9 @@
-"""The trials of workloads on simulated nodes: what is taken away, and what is made of it. Nobody asks these pods."""
+"""Availability trials on simulated nodes: which pods each trial removes, and its verdicts."""
 
-from __future__ import annotations
-
+from contextlib import contextmanager
 from dataclasses import replace
 from socketserver import BaseRequestHandler, ThreadingTCPServer
-from typing import TYPE_CHECKING, Any
+from types import SimpleNamespace
 
 import pytest
 
@@ -22,7 +21,7 @@ from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads.inventory import read
-from pytest_k8sha.rules.workloads.model import Inventory, Workload
+from pytest_k8sha.rules.workloads.model import Workload
 from pytest_k8sha.suites.availability.broken_workloads import BrokenWorkloads, failure_of
 from pytest_k8sha.suites.availability.disruptions import (
     draining,
@@ -36,283 +35,451 @@ from tests.beside import served
 from tests.integration.helpers import quotas
 from tests.integration.helpers.local_clusters import make, provider_in
 
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-QUICK = TrialThreshold("", 60.0, "a simulated pod starts at once, where somebody has time for it")
+THRESHOLD = TrialThreshold("", 60.0, "a simulated pod starts at once unless the machine is busy")
 
 
 @pytest.fixture(scope="module")
-def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """A cluster of three nodes."""
-    base = tmp_path_factory.mktemp("trials")
-    made = make(provider_in(base), base, "trials", ProcessId.own(), nodes=3)
-    log = journal.Journal(base / "journal.jsonl", run="r-trials", label="test")
+def cluster(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("trials")
+    local = make(provider_in(folder), folder, "trials", ProcessId.own(), nodes=3)
+    run_journal = journal.Journal(folder / "journal.jsonl", run="r-trials", label="test")
     run = Run("r-trials", "test", 9_999_999_999)
-    yield Cluster(made.state, made.provider, run=run, private=base, journal=log)
-    log.close(clean=False)
-    made.provider.delete(made.state)
+
+    yield Cluster(local.state, local.provider, run=run, private=folder, journal=run_journal)
+
+    run_journal.close(clean=False)
+    local.provider.delete(local.state)
+
+
+@contextmanager
+def staging_and_prod(cluster):
+    """Two namespaces, each with the StatefulSet ``cart`` and its pods ``cart-0`` and ``cart-1``."""
+    deployment = canary.deployment("cart")
+    spec = deployment["spec"]
+    spec.pop("strategy", None)
+    spec.update(replicas=2, serviceName="cart", podManagementPolicy="Parallel")
+    stateful_set = {"metadata": deployment["metadata"], "spec": spec}
+
+    namespaces = [cluster.create_namespace("staging"), cluster.create_namespace("prod")]
+    try:
+        for namespace in namespaces:
+            cluster.resource("apps/v1", "StatefulSet").create(stateful_set, namespace)
+        wait_for_ready_pods(cluster, namespaces, count=4)
+        yield namespaces
+    finally:
+        for namespace in namespaces:
+            cluster.delete_namespace(namespace, wait=False)
 
 
 @pytest.fixture
-def spaces(cluster: Cluster) -> Iterator[list[str]]:
-    """Two namespaces with a StatefulSet of the same name, and so with pods of the same names."""
-    names = [cluster.create_namespace(word) for word in ("staging", "prod")]
-    for name in names:
-        body = canary.deployment("cart")
-        spec = {
-            **body["spec"],
-            "replicas": 2,
-            "serviceName": "cart",
-            "podManagementPolicy": "Parallel",
-        }
-        body = {
-            "metadata": body["metadata"],
-            "spec": {k: v for k, v in spec.items() if k != "strategy"},
-        }
-        cluster.resource("apps/v1", "StatefulSet").create(body, name)
-    eventually(lambda: len(uids(cluster, names)) == 4, what="two pods each", timeout=60)
-    yield names
-    for name in names:
-        cluster.delete_namespace(name, wait=False)
+def namespaces(cluster):
+    with staging_and_prod(cluster) as names:
+        yield names
 
 
-def uids(cluster: Cluster, spaces: list[str]) -> dict[tuple[str, str], str]:
-    """Of the pods that are ready, by namespace and name."""
-    pods = [(name, pod) for name in spaces for pod in cluster.resource("v1", "Pod").list(name)]
-    return {
-        (name, pod["metadata"]["name"]): pod["metadata"]["uid"]
-        for name, pod in pods
-        if is_serving(pod)
-    }
+def ready_pod_uids(cluster, namespaces):
+    """Returns the UID of each ready pod, by namespace and name."""
+    uids = {}
+    for namespace in namespaces:
+        for pod in cluster.resource("v1", "Pod").list(namespace):
+            if is_serving(pod):
+                uids[namespace, pod["metadata"]["name"]] = pod["metadata"]["uid"]
+    return uids
 
 
-def look(cluster: Cluster, spaces: list[str]) -> Inventory:
-    cluster.snapshot.forget()
-    return read(cluster, spaces)
-
-
-def test_a_pod_is_taken_in_its_own_namespace(cluster: Cluster, spaces: list[str]) -> None:
-    """Of pods with the same names, those that were chosen, and no other one."""
-    before, (staging, prod) = uids(cluster, spaces), spaces
-    by_space = {w.namespace: w for w in look(cluster, spaces).scalable}
-    taken = [
-        pod_loss.PodTarget(by_space[staging], "cart-0"),
-        pod_loss.PodTarget(by_space[prod], "cart-1"),
-    ]
-    with pod_loss.experiment(cluster, "one-each", "delete", taken, QUICK).running() as live:
-        eventually(lambda: len(uids(cluster, spaces)) == 4, what="all are back", timeout=60)
-    assert {t.uid for t in live.report.targets} == {
-        before[staging, "cart-0"],
-        before[prod, "cart-1"],
-    }
-    now = uids(cluster, spaces)
-    assert {key for key in before if now[key] != before[key]} == {
-        (staging, "cart-0"),
-        (prod, "cart-1"),
-    }
-
-
-def test_one_pod_of_each_workload_is_replaced(cluster: Cluster, spaces: list[str]) -> None:
-    """Each workload is whole again; one whose pod had gone before the fault is open, though it is whole as well."""
-    judge, before = Judge(), uids(cluster, spaces)
-    pod_loss.remove(cluster, judge, look(cluster, spaces), QUICK)
-    assert judge.conclude()[0] is Verdict.PASSED, judge.findings
-    now = uids(cluster, spaces)
-    assert {name for (_, name), uid in before.items() if uid not in now.values()} == {"cart-0"}
-    known, judge = look(cluster, spaces), Judge()
-    cluster.resource("apps/v1", "StatefulSet").patch("cart", {"spec": {"replicas": 0}}, spaces[0])
-    eventually(lambda: len(uids(cluster, spaces)) == 2, what="one has no pod any more", timeout=60)
-    pod_loss.remove(cluster, judge, known, QUICK)
-    found = {f.subject: f.verdict for f in judge.findings}
-    assert found[f"StatefulSet {spaces[0]}/cart"] is Verdict.INCONCLUSIVE
-    assert found[f"StatefulSet {spaces[1]}/cart"] is Verdict.PASSED
-
-
-def test_a_pod_that_never_comes_back_has_failed(cluster: Cluster, spaces: list[str]) -> None:
-    """A quota lets nobody make another one: its workload has failed, and the other one is judged all the same."""
-    quotas.fill(cluster, spaces[0])
-    judge = Judge()
-    pod_loss.remove(cluster, judge, look(cluster, spaces), replace(QUICK, within=30.0))
-    found = {f.subject: f.verdict for f in judge.findings}
-    assert found[f"StatefulSet {spaces[0]}/cart"] is Verdict.FAILED, judge.findings
-    assert found[f"StatefulSet {spaces[1]}/cart"] is Verdict.PASSED, judge.findings
-    assert found["experiment delete"] is Verdict.INCONCLUSIVE
-
-
-def test_what_stands_behind_a_service_is_lost(cluster: Cluster, spaces: list[str]) -> None:
-    """Its pods in turn, while somebody answers. A Service without a selector costs nobody a pod, and passes nothing."""
-    before, services = uids(cluster, spaces), cluster.resource("v1", "Service")
-    selectors = (canary.deployment("cart")["spec"]["selector"]["matchLabels"], None)
-    made = [
-        services.create(
-            {"metadata": {"name": "door"}, "spec": {"ports": [{"port": 80}], "selector": selector}},
-            space,
-        )
-        for space, selector in zip(spaces, selectors, strict=True)
-    ]
-    judge, threshold = Judge(), replace(QUICK, objective_text=traffic_thresholds.REPLACED)
-    with served(ThreadingTCPServer(("127.0.0.1", 0), BaseRequestHandler)) as server:
-        target = Target(f"tcp://127.0.0.1:{server.server_address[1]}")
-        asked = [
-            replica_loss.ServiceProbe(one["metadata"]["namespace"], one, target, 10.0, 2.0)
-            for one in made
-        ]
-        replica_loss.lose_replicas(
-            cluster, judge, asked, threshold, replica_loss.ReplicaFault("door", "kill")
-        )
-    found = [{f.verdict for f in judge.findings if f.subject.startswith(space)} for space in spaces]
-    assert found == [{Verdict.PASSED}, {Verdict.INCONCLUSIVE}], judge.findings
-    now = uids(cluster, spaces)
-    assert [key for key, uid in before.items() if now.get(key) != uid] == [
-        (spaces[0], "cart-0"),
-        (spaces[0], "cart-1"),
-    ]
-
-
-def test_a_drain_ends_when_every_pod_is_gone(cluster: Cluster, spaces: list[str]) -> None:
-    """The pods of one namespace are judged. That one of another is held up is a drain that did not end, and so is one
-    that was let go and stays; a pod that nobody would make again is left, and told."""
-    mine, other = spaces
-    pods = cluster.resource("v1", "Pod")
-
-    def drained(within: float) -> tuple[str, Judge]:
-        judge, seen = (
-            Judge(),
-            draining.drain(cluster, look(cluster, [mine]), replace(QUICK, within=within)),
-        )
-        draining.judge_drain(judge, seen)
-        return seen.node, judge
-
-    node, judge = drained(60.0)
-    assert judge.conclude()[0] is Verdict.PASSED, judge.findings
-    eventually(lambda: len(uids(cluster, spaces)) == 4, what="all are back", timeout=60)
-    node = draining.choose_worker(look(cluster, [mine]))
-    template: dict[str, Any] = canary.deployment("x")["spec"]["template"]["spec"]
-    pods.create({"metadata": {"name": "bare"}, "spec": {**template, "nodeName": node}}, other)
-    owner = cluster.resource("v1", "Namespace").get(other)["metadata"]
-    controller = {
-        "apiVersion": "v1",
-        "kind": "Namespace",
-        "name": other,
-        "uid": owner["uid"],
-        "controller": True,
-    }
-    for name, more in (
-        ("held", {"labels": {"app": "held"}}),
-        ("stays", {"finalizers": ["k8sha.dev/test"]}),
-    ):
-        meta = {"name": name, "ownerReferences": [controller], **more}
-        pods.create({"metadata": meta, "spec": {**template, "nodeName": node}}, other)
-    budget = {"minAvailable": 1, "selector": {"matchLabels": {"app": "held"}}}
-    cluster.resource("policy/v1", "PodDisruptionBudget").create(
-        {"metadata": {"name": "held"}, "spec": budget}, other
-    )
-    try:
-        where, judge = drained(8.0)
-        assert where == node
-        found = {f.subject: (f.verdict, f.code) for f in judge.findings}
-        assert found[f"Pod {other}/held"] == (Verdict.FAILED, "eviction-blocked")
-        assert found[f"Pod {other}/stays"] == (Verdict.FAILED, "timeout:ended")
-        assert found[f"Pod {other}/bare"][0] is Verdict.NOT_EVALUATED
-        assert not pods.get("bare", other)["metadata"].get("deletionTimestamp")
-    finally:
-        pods.patch("stays", {"metadata": {"finalizers": None}}, other)
-
-
-@pytest.mark.parametrize(
-    "initial", [[], ["migrate"]], ids=["no init container", "one init container"]
-)
-def test_an_update_that_hangs_is_in_no_release_s_way(cluster: Cluster, initial: list[str]) -> None:
-    """A server-side apply has no conflict, neither meanwhile nor afterwards, and gets the template that it
-    gave. The run's container is the first of all, and taken back once."""
-    space, deployments = (
-        cluster.create_namespace("hangs"),
-        cluster.resource("apps/v1", "Deployment"),
-    )
-    body = canary.deployment("web")
-    pod = body["spec"]["template"]["spec"]
-    if initial:
-        pod["initContainers"] = [{**pod["containers"][0], "name": name} for name in initial]
-
-    def release(tag: str) -> Workload:
-        pod["containers"][0]["image"] = f"registry.k8s.io/pause:{tag}"
-        return Workload(deployments.apply(body, space, force=False))
-
-    def initials() -> list[str]:
-        there = Workload(deployments.get("web", space))
-        return [one["name"] for one in there.pod.get("initContainers") or []]
-
-    web = release("3.8")
-    with (
-        StateRecorder(cluster) as recorder,
-        rolling_update.RolloutManager(cluster, [web], seconds=60) as updates,
-    ):
-        assert updates.roll_out_unpullable_image(recorder)
-        assert initials() == [rolling_update.INIT_CONTAINER, *initial]
-        release("3.9")
-        assert initials() == [rolling_update.INIT_CONTAINER, *initial]
-    assert initials() == initial
-    assert Workload(deployments.get("web", space)).containers[0]["image"].endswith(":3.9")
-    release("3.10")
-    before = deployments.get("web", space)["metadata"]["generation"]
-    rolling_update.remove_init_container(cluster, {"name": "web", "namespace": space})
-    assert deployments.get("web", space)["metadata"]["generation"] == before
-    cluster.delete_namespace(space, wait=False)
-
-
-def test_a_broken_workload_is_reported_once(cluster: Cluster, spaces: list[str]) -> None:
-    """Trials leave it out. They stay inconclusive until a check of the run has reported it."""
-    body = canary.deployment("prices")
-    body["spec"]["template"]["metadata"]["annotations"] = {"k8sha.dev/pull": "fails"}
-    cluster.resource("apps/v1", "Deployment").create(body, spaces[0])
-    broken, unreported, report, trial = BrokenWorkloads(), BrokenWorkloads(), Judge(), Judge()
-    inventory = eventually(
-        lambda: look(cluster, spaces),
-        accept=lambda now: any(failure_of(now, w) for w in now.scalable),
+def wait_for_ready_pods(cluster, namespaces, count):
+    eventually(
+        lambda: len(ready_pod_uids(cluster, namespaces)) == count,
+        what=f"{count} pods are ready",
         timeout=60,
     )
-    broken.judge(cluster, report, inventory)
-    assert report.count() == {"passed": 2, "failed": 1}
-    assert "ImagePullBackOff" in report.conclude()[1]
-    with pytest.MonkeyPatch.context() as patch:
+
+
+def removed_pods(before, after):
+    return {pod for pod, uid in before.items() if after.get(pod) != uid}
+
+
+def read_inventory(cluster, namespaces):
+    cluster.snapshot.forget()
+    return read(cluster, namespaces)
+
+
+def verdicts_by_subject(judge):
+    return {finding.subject: finding.verdict for finding in judge.findings}
+
+
+class TestPodLoss:
+    def test_a_pod_with_the_same_name_in_another_namespace_is_not_deleted(
+        self, cluster, namespaces
+    ):
+        staging, prod = namespaces
+        before = ready_pod_uids(cluster, namespaces)
+        inventory = read_inventory(cluster, namespaces)
+        workloads = {workload.namespace: workload for workload in inventory.scalable}
+        targets = [
+            pod_loss.PodTarget(workloads[staging], "cart-0"),
+            pod_loss.PodTarget(workloads[prod], "cart-1"),
+        ]
+        experiment = pod_loss.experiment(cluster, "one-each", "delete", targets, THRESHOLD)
+
+        with experiment.running() as running:
+            wait_for_ready_pods(cluster, namespaces, count=4)
+
+        after = ready_pod_uids(cluster, namespaces)
+        reported_uids = {target.uid for target in running.report.targets}
+        assert removed_pods(before, after) == {(staging, "cart-0"), (prod, "cart-1")}
+        assert reported_uids == {before[staging, "cart-0"], before[prod, "cart-1"]}
+
+    def test_one_pod_of_each_workload_is_replaced(self, cluster, namespaces):
+        staging, prod = namespaces
+        before = ready_pod_uids(cluster, namespaces)
+        judge = Judge()
+
+        pod_loss.remove(cluster, judge, read_inventory(cluster, namespaces), THRESHOLD)
+
+        after = ready_pod_uids(cluster, namespaces)
+        assert judge.conclude()[0] is Verdict.PASSED, judge.findings
+        assert removed_pods(before, after) == {(staging, "cart-0"), (prod, "cart-0")}
+
+    def test_a_workload_scaled_to_zero_before_the_fault_is_inconclusive(self, cluster, namespaces):
+        staging, prod = namespaces
+        stale_inventory = read_inventory(cluster, namespaces)
+        cluster.resource("apps/v1", "StatefulSet").patch("cart", {"spec": {"replicas": 0}}, staging)
+        wait_for_ready_pods(cluster, namespaces, count=2)
+        judge = Judge()
+
+        pod_loss.remove(cluster, judge, stale_inventory, THRESHOLD)
+
+        verdicts = verdicts_by_subject(judge)
+        assert verdicts[f"StatefulSet {staging}/cart"] is Verdict.INCONCLUSIVE
+        assert verdicts[f"StatefulSet {prod}/cart"] is Verdict.PASSED
+
+    def test_only_the_workload_whose_quota_blocks_the_replacement_fails(self, cluster, namespaces):
+        staging, prod = namespaces
+        quotas.fill(cluster, staging)
+        inventory = read_inventory(cluster, namespaces)
+        judge = Judge()
+
+        pod_loss.remove(cluster, judge, inventory, replace(THRESHOLD, within=30.0))
+
+        verdicts = verdicts_by_subject(judge)
+        assert verdicts[f"StatefulSet {staging}/cart"] is Verdict.FAILED, judge.findings
+        assert verdicts[f"StatefulSet {prod}/cart"] is Verdict.PASSED, judge.findings
+        assert verdicts["experiment delete"] is Verdict.INCONCLUSIVE
+
+
+def create_probed_service(cluster, namespace, target, selector):
+    body = {"metadata": {"name": "cart"}, "spec": {"ports": [{"port": 80}], "selector": selector}}
+    service = cluster.resource("v1", "Service").create(body, namespace)
+    return replica_loss.ServiceProbe(namespace, service, target, 10.0, 2.0)
+
+
+@pytest.fixture(scope="module")
+def replica_trial(cluster):
+    """Kills the replicas of a Service with a selector and of one without. A local server answers the probes."""
+    labels = canary.deployment("cart")["spec"]["selector"]["matchLabels"]
+    threshold = replace(THRESHOLD, objective_text=traffic_thresholds.REPLACED)
+    fault = replica_loss.ReplicaFault("cart", "kill")
+    judge = Judge()
+
+    with (
+        staging_and_prod(cluster) as namespaces,
+        served(ThreadingTCPServer(("127.0.0.1", 0), BaseRequestHandler)) as server,
+    ):
+        staging, prod = namespaces
+        target = Target(f"tcp://127.0.0.1:{server.server_address[1]}")
+        probes = [
+            create_probed_service(cluster, staging, target, selector=labels),
+            create_probed_service(cluster, prod, target, selector=None),
+        ]
+
+        before = ready_pod_uids(cluster, namespaces)
+        replica_loss.lose_replicas(cluster, judge, probes, threshold, fault)
+        after = ready_pod_uids(cluster, namespaces)
+
+    return SimpleNamespace(
+        with_selector=staging,
+        without_selector=prod,
+        findings=judge.findings,
+        removed_pods=removed_pods(before, after),
+    )
+
+
+def verdicts_in(namespace, findings):
+    return {finding.verdict for finding in findings if finding.subject.startswith(namespace)}
+
+
+class TestReplicaLoss:
+    def test_a_service_that_keeps_responding_passes(self, replica_trial):
+        verdicts = verdicts_in(replica_trial.with_selector, replica_trial.findings)
+
+        assert verdicts == {Verdict.PASSED}, replica_trial.findings
+
+    def test_a_service_without_a_selector_is_inconclusive(self, replica_trial):
+        verdicts = verdicts_in(replica_trial.without_selector, replica_trial.findings)
+
+        assert verdicts == {Verdict.INCONCLUSIVE}, replica_trial.findings
+
+    def test_exactly_the_selected_pods_are_killed(self, replica_trial):
+        namespace = replica_trial.with_selector
+
+        assert replica_trial.removed_pods == {(namespace, "cart-0"), (namespace, "cart-1")}
+
+
+def create_pods_that_resist_a_drain(cluster, namespace, node):
+    # A drain evicts only pods that have a controller. Any existing object can be named as one.
+    uid = cluster.resource("v1", "Namespace").get(namespace)["metadata"]["uid"]
+    owner = {
+        "apiVersion": "v1",
+        "kind": "Namespace",
+        "name": namespace,
+        "uid": uid,
+        "controller": True,
+    }
+    spec = {**canary.deployment("pod")["spec"]["template"]["spec"], "nodeName": node}
+    labels = {"app": "protected"}
+
+    for metadata in (
+        {"name": "unmanaged"},
+        {"name": "protected", "ownerReferences": [owner], "labels": labels},
+        {"name": "terminating", "ownerReferences": [owner], "finalizers": ["k8sha.dev/test"]},
+    ):
+        cluster.resource("v1", "Pod").create({"metadata": metadata, "spec": spec}, namespace)
+
+    budget = {
+        "metadata": {"name": "protected"},
+        "spec": {"minAvailable": 1, "selector": {"matchLabels": labels}},
+    }
+    cluster.resource("policy/v1", "PodDisruptionBudget").create(budget, namespace)
+
+
+@pytest.fixture(scope="module")
+def blocked_drain(cluster):
+    """Drains a node for the workloads of one namespace, while pods of another namespace stay on it."""
+    pods = cluster.resource("v1", "Pod")
+    judge = Judge()
+
+    with staging_and_prod(cluster) as (staging, prod):
+        node = draining.choose_worker(read_inventory(cluster, [staging]))
+        create_pods_that_resist_a_drain(cluster, prod, node)
+        try:
+            inventory = read_inventory(cluster, [staging])
+            drain = draining.drain(cluster, inventory, replace(THRESHOLD, within=8.0))
+            unmanaged_pod = pods.get("unmanaged", prod)
+        finally:
+            pods.patch("terminating", {"metadata": {"finalizers": None}}, prod)
+
+    assert drain.node == node
+    draining.judge_drain(judge, drain)
+    findings = {finding.subject: finding for finding in judge.findings}
+    return SimpleNamespace(namespace=prod, findings=findings, unmanaged_pod=unmanaged_pod)
+
+
+class TestDrain:
+    def test_a_drain_that_evicts_every_pod_passes(self, cluster, namespaces):
+        staging, _ = namespaces
+        judge = Judge()
+
+        drain = draining.drain(cluster, read_inventory(cluster, [staging]), THRESHOLD)
+        draining.judge_drain(judge, drain)
+
+        assert judge.conclude()[0] is Verdict.PASSED, judge.findings
+        wait_for_ready_pods(cluster, namespaces, count=4)
+
+    @pytest.mark.parametrize(
+        ("pod", "code"),
+        [("protected", "eviction-blocked"), ("terminating", "timeout:ended")],
+        ids=["disruption budget", "finalizer"],
+    )
+    def test_a_pod_that_stays_on_the_node_fails(self, blocked_drain, pod, code):
+        finding = blocked_drain.findings[f"Pod {blocked_drain.namespace}/{pod}"]
+
+        assert finding.verdict is Verdict.FAILED
+        assert finding.code == code
+
+    def test_a_pod_without_a_controller_is_reported_and_not_evicted(self, blocked_drain):
+        finding = blocked_drain.findings[f"Pod {blocked_drain.namespace}/unmanaged"]
+
+        assert finding.verdict is Verdict.NOT_EVALUATED
+        assert "deletionTimestamp" not in blocked_drain.unmanaged_pod["metadata"]
+
+
+def apply_release(cluster, namespace, init_containers, tag):
+    """Applies the Deployment ``web`` on the server side, as a user's pipeline does. Raises on a field conflict."""
+    body = canary.deployment("web")
+    pod = body["spec"]["template"]["spec"]
+    container = pod["containers"][0]
+    if init_containers:
+        pod["initContainers"] = [{**container, "name": name} for name in init_containers]
+    container["image"] = f"registry.k8s.io/pause:{tag}"
+
+    return Workload(cluster.resource("apps/v1", "Deployment").apply(body, namespace, force=False))
+
+
+def init_container_names(workload):
+    return [container["name"] for container in workload.pod.get("initContainers") or []]
+
+
+@pytest.fixture(
+    scope="class", params=[[], ["migrate"]], ids=["no init container", "one init container"]
+)
+def rollout(cluster, request):
+    """A Deployment at each stage of a stuck rollout, during which the user releases version 3.9."""
+    init_containers = request.param
+    namespace = cluster.create_namespace("stuck")
+    deployments = cluster.resource("apps/v1", "Deployment")
+    web = apply_release(cluster, namespace, init_containers, "3.8")
+
+    with (
+        StateRecorder(cluster) as recorder,
+        rolling_update.RolloutManager(cluster, [web], seconds=60) as manager,
+    ):
+        assert manager.roll_out_unpullable_image(recorder)
+        while_stuck = Workload(deployments.get("web", namespace))
+        after_release = apply_release(cluster, namespace, init_containers, "3.9")
+
+    yield SimpleNamespace(
+        namespace=namespace,
+        init_containers=init_containers,
+        while_stuck=while_stuck,
+        after_release=after_release,
+        after_trial=Workload(deployments.get("web", namespace)),
+    )
+
+    cluster.delete_namespace(namespace, wait=False)
+
+
+class TestStuckRollout:
+    def test_the_trial_inserts_its_init_container_first(self, rollout):
+        names = init_container_names(rollout.while_stuck)
+
+        assert names == [rolling_update.INIT_CONTAINER, *rollout.init_containers]
+
+    def test_a_release_during_the_trial_keeps_the_init_container(self, rollout):
+        names = init_container_names(rollout.after_release)
+
+        assert names == [rolling_update.INIT_CONTAINER, *rollout.init_containers]
+
+    def test_the_cleanup_leaves_the_template_of_the_latest_release(self, rollout):
+        assert init_container_names(rollout.after_trial) == rollout.init_containers
+        assert rollout.after_trial.containers[0]["image"].endswith(":3.9")
+
+    def test_a_second_cleanup_does_not_change_a_later_release(self, cluster, rollout):
+        release = apply_release(cluster, rollout.namespace, rollout.init_containers, "3.10")
+
+        rolling_update.remove_init_container(
+            cluster, {"name": "web", "namespace": rollout.namespace}
+        )
+
+        deployment = cluster.resource("apps/v1", "Deployment").get("web", rollout.namespace)
+        assert deployment["metadata"]["generation"] == release.obj["metadata"]["generation"]
+
+
+def has_broken_workload(inventory):
+    return any(failure_of(inventory, workload) for workload in inventory.scalable)
+
+
+@pytest.fixture(scope="class")
+def pull_failure(cluster):
+    """Two healthy StatefulSets, and a Deployment whose image cannot be pulled."""
+    body = canary.deployment("prices")
+    body["spec"]["template"]["metadata"]["annotations"] = {"k8sha.dev/pull": "fails"}
+
+    with staging_and_prod(cluster) as namespaces, pytest.MonkeyPatch.context() as patch:
+        cluster.resource("apps/v1", "Deployment").create(body, namespaces[0])
+        inventory = eventually(
+            lambda: read_inventory(cluster, namespaces), accept=has_broken_workload, timeout=60
+        )
+
+        # The Deployment never becomes ready, so do not wait for it.
         patch.setattr("pytest_k8sha.rules.workloads.inventory.SETTLE", 0.0)
-        for run in (broken, unreported):
-            assert [workload.name for workload in run.healthy(cluster, spaces).scalable] == [
-                "cart",
-                "cart",
-            ]
-            run.judge_excluded(cluster, trial)
-    assert [finding.verdict for finding in trial.findings] == [
-        Verdict.NOT_EVALUATED,
-        Verdict.INCONCLUSIVE,
-    ]
+        yield SimpleNamespace(namespaces=namespaces, inventory=inventory)
 
 
-def test_three_checks_share_one_loss(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A zone of one node is stopped once, and each check has its own findings: the only replica was not spread, and
-    was replaced."""
-    shop, namespace = cluster.create_namespace("shop"), cluster.create_namespace("canary")
-    cluster.resource("apps/v1", "Deployment").create(canary.deployment("web"), shop)
-    eventually(lambda: uids(cluster, [shop]), what="the pod is ready", timeout=60)
-    plans, inject = [], NodesEngine.inject
+class TestBrokenWorkload:
+    def test_it_fails_with_the_reason_of_the_kubelet(self, cluster, pull_failure):
+        judge = Judge()
 
-    def count(engine: NodesEngine, plan: Any) -> None:
+        BrokenWorkloads().judge(cluster, judge, pull_failure.inventory)
+
+        assert judge.count() == {"passed": 2, "failed": 1}
+        assert "ImagePullBackOff" in judge.conclude()[1]
+
+    @pytest.mark.parametrize(
+        ("is_reported", "verdict"),
+        [(True, Verdict.NOT_EVALUATED), (False, Verdict.INCONCLUSIVE)],
+        ids=["reported by an earlier check", "not reported yet"],
+    )
+    def test_it_is_excluded_from_trials(self, cluster, pull_failure, is_reported, verdict):
+        broken_workloads = BrokenWorkloads()
+        if is_reported:
+            broken_workloads.judge(cluster, Judge(), pull_failure.inventory)
+        judge = Judge()
+
+        healthy = broken_workloads.healthy(cluster, pull_failure.namespaces)
+        broken_workloads.judge_excluded(cluster, judge)
+
+        assert [workload.name for workload in healthy.scalable] == ["cart", "cart"]
+        assert [finding.verdict for finding in judge.findings] == [verdict]
+
+
+@contextmanager
+def recorded_node_faults():
+    """Yields a list that receives the plan of each node fault. The faults are still injected."""
+    plans = []
+    inject = NodesEngine.inject
+
+    def record_and_inject(engine, plan):
         plans.append(plan)
         inject(engine, plan)
 
-    monkeypatch.setattr(NodesEngine, "inject", count)
-    losses, requests = PowerLosses([(cluster.name, check) for check in CHOOSERS], 300.0), Judge()
-    losses.judge_requests(
-        cluster, requests, namespace, look(cluster, [shop]), replace(QUICK, within=120.0)
-    )
-    assert detection.codes(requests)[0] in {"single-zone", "single-node"}
-    assert "0 of 1" in requests.conclude()[1]
-    for check, domain in zip(CHOOSERS, ("node", "zone"), strict=True):
-        judge = Judge()
-        losses.judge_replacement(check, cluster, judge, namespace, look(cluster, [shop]))
-        assert [(f.subject, f.verdict) for f in judge.findings] == [
-            (f"Deployment {shop}/web", Verdict.PASSED)
-        ]
-        assert f"{domain} not ready after" in {measure.name for measure in judge.measures}
-    assert len(plans) == 1
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(NodesEngine, "inject", record_and_inject)
+        yield plans
+
+
+@pytest.fixture(scope="module")
+def power_loss(cluster):
+    """Runs the three checks of a power loss on a single replica. Each zone has one node."""
+    shop = cluster.create_namespace("shop")
+    canary_namespace = cluster.create_namespace("canary")
+    cluster.resource("apps/v1", "Deployment").create(canary.deployment("web"), shop)
+    wait_for_ready_pods(cluster, [shop], count=1)
+
+    losses = PowerLosses([(cluster.name, check) for check in CHOOSERS], 300.0)
+    threshold = replace(THRESHOLD, within=120.0)
+    judges = {"requests": Judge(), "node": Judge(), "zone": Judge()}
+
+    with recorded_node_faults() as faults:
+        inventory = read_inventory(cluster, [shop])
+        losses.judge_requests(cluster, judges["requests"], canary_namespace, inventory, threshold)
+
+        for check, domain in zip(CHOOSERS, ("node", "zone"), strict=True):
+            inventory = read_inventory(cluster, [shop])
+            losses.judge_replacement(check, cluster, judges[domain], canary_namespace, inventory)
+
+    return SimpleNamespace(workload=f"Deployment {shop}/web", judges=judges, faults=faults)
+
+
+class TestPowerLoss:
+    def test_three_checks_share_one_fault(self, power_loss):
+        assert len(power_loss.faults) == 1
+
+    def test_a_single_replica_fails_to_serve_requests(self, power_loss):
+        judge = power_loss.judges["requests"]
+
+        assert detection.codes(judge)[0] in {"single-zone", "single-node"}
+        assert "0 of 1" in judge.conclude()[1]
+
+    @pytest.mark.parametrize("domain", ["node", "zone"])
+    def test_the_replica_is_replaced(self, power_loss, domain):
+        (finding,) = power_loss.judges[domain].findings
+
+        assert finding.subject == power_loss.workload
+        assert finding.verdict is Verdict.PASSED
+
+    @pytest.mark.parametrize("domain", ["node", "zone"])
+    def test_the_time_to_detect_the_loss_is_measured(self, power_loss, domain):
+        names = {measure.name for measure in power_loss.judges[domain].measures}
+
+        assert f"{domain} not ready after" in names

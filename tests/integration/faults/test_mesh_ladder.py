@@ -1,198 +1,276 @@
-"""The way back from experiments that do not go by themselves, on a real API server.
+"""Forced recovery of stuck Chaos Mesh experiments, on a real API server.
 
-The kinds are those of Chaos Mesh, with no controller behind them: nobody takes a finalizer away, as where an apply
-fails for ever. Its webhook is one that nothing answers, as while the controller is down.
+The cluster has the CRDs of Chaos Mesh but no controller, so finalizers stay, as when an injection keeps failing.
 """
 
-from __future__ import annotations
-
 import threading
-from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from functools import partial
-from typing import Any
+from types import SimpleNamespace
 
 import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.kube.resources import Resource
 from pytest_k8sha.core.errors import ApiError, Inconclusive
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.cluster_health import canary
 from pytest_k8sha.rules.tenancy.tenant import Persona
 from pytest_k8sha.systems.chaos_mesh import controller_lease, install
-from pytest_k8sha.systems.chaos_mesh.forced_recovery import FAILED_INJECTION_TIMEOUTS as HOPELESS
 from pytest_k8sha.systems.chaos_mesh.forced_recovery import (
+    FAILED_INJECTION_TIMEOUTS,
     STEP_TIMEOUTS,
     ForcedRecovery,
     started,
     take_back,
 )
 from pytest_k8sha.systems.chaos_mesh.recovery_steps import NotUndone, RecoverySteps
-from tests.conftest import KeptCluster
 from tests.integration.helpers import mesh_kinds
 from tests.integration.helpers.mesh_kinds import API_VERSION, controller, workload
 
+RBAC = "rbac.authorization.k8s.io"
 FINALIZER = "chaos-mesh/records"
+DAEMON_ERROR = "unable to flush ip sets for pod web-0"
+LEASE_HOLDER = "chaos-controller-manager-1-a_b"
+PAST = "2025-01-01T00:00:00.000000Z"
+FUTURE = "2999-01-01T00:00:00.000000Z"
 
 
 @pytest.fixture(scope="module")
-def cluster(
-    local_cluster: KeptCluster, tmp_path_factory: pytest.TempPathFactory
-) -> Iterator[Cluster]:
-    with mesh_kinds.cluster_in(local_cluster, tmp_path_factory.mktemp("private")) as made:
-        yield made
+def cluster(local_cluster, tmp_path_factory):
+    with mesh_kinds.cluster_in(local_cluster, tmp_path_factory.mktemp("private")) as cluster:
+        yield cluster
 
 
 @pytest.fixture
-def space(cluster: Cluster) -> Iterator[str]:
-    name = cluster.create_namespace("ladder")
+def namespace(cluster):
+    name = cluster.create_namespace("recovery")
     yield name
     cluster.delete_namespace(name, wait=False)
 
 
-def experiment(
-    cluster: Cluster,
-    space: str,
-    *,
-    finalizers: tuple[str, ...] = (FINALIZER,),
-    kind: str = "NetworkChaos",
-    hit: str = "",
-) -> dict[str, Any]:
-    """One that could not be injected; with ``hit``, one that was injected into that pod."""
-    record: dict[str, Any] = {
-        "id": f"{space}/web-0",
-        "phase": "Not Injected/Wait",
-        "injectedCount": 0,
-    }
-    record["events"] = [{"type": "Failed", "message": "unable to flush ip sets for pod web-0"}]
-    if hit:
-        record = {"id": f"{space}/{hit}/pause", "phase": "Injected", "injectedCount": 1}
+def create_experiment(
+    cluster, namespace, *, kind="NetworkChaos", finalizers=(FINALIZER,), injected_pod=""
+):
+    """Creates an experiment. Without ``injected_pod``, its status says that the injection has failed."""
+    if injected_pod:
+        record = {
+            "id": f"{namespace}/{injected_pod}/pause",
+            "phase": "Injected",
+            "injectedCount": 1,
+        }
+    else:
+        record = {
+            "id": f"{namespace}/web-0",
+            "phase": "Not Injected/Wait",
+            "injectedCount": 0,
+            "events": [{"type": "Failed", "message": DAEMON_ERROR}],
+        }
+
     body = {
-        "metadata": {"name": nonce("cut"), "finalizers": list(finalizers)},
+        "metadata": {"name": nonce("fault"), "finalizers": list(finalizers)},
         "spec": {"action": "partition"},
         "status": {"experiment": {"desiredPhase": "Run", "containerRecords": [record]}},
     }
-    return cluster.resource(API_VERSION, kind).create(body, space)
+    return cluster.resource(API_VERSION, kind).create(body, namespace)
 
 
-def ladder(
-    cluster: Cluster, made: dict[str, Any], *, wait: float = 0.1, tell: Any = None, **more: Any
-) -> ForcedRecovery:
-    meta = made["metadata"]
-    given = {"uid": meta["uid"], "steps": RecoverySteps(tell, wait), **more}
-    return ForcedRecovery(cluster.client, made["kind"], meta["namespace"], meta["name"], **given)
+def create_pod_network_chaos(cluster, namespace, pod, **fields):
+    """Creates the object that tells the daemon which network rules a pod should have."""
+    body = {"metadata": {"name": pod}, **fields}
+    cluster.resource(API_VERSION, "PodNetworkChaos").create(body, namespace)
 
 
-def found(cluster: Cluster, made: dict[str, Any]) -> dict[str, Any] | None:
-    chaos: Resource = cluster.resource(API_VERSION, "NetworkChaos")
-    return chaos.find(made["metadata"]["name"], made["metadata"]["namespace"])
+def network_rule_of(experiment):
+    metadata = experiment["metadata"]
+    return {"name": "partition", "source": f"{metadata['namespace']}/{metadata['name']}"}
 
 
-def await_rights(cluster: Cluster, user: str, *rights: tuple[str, str, str]) -> None:
-    """Until the API server has learned of the bindings: of verb, resource and namespace of Chaos Mesh's or the core."""
-    who = Persona(cluster, "user", user=user)
-    for verb, resource, space in rights:
-        group = "chaos-mesh.org" if resource == "networkchaos" else ""
-        may = partial(who.may, verb, group=group, resource=resource, namespace=space)
-        eventually(may, what=f"{user} may {verb} {resource}", accept=lambda said: said[0])
-
-
-def test_one_that_goes_by_itself_is_deleted_and_no_more(cluster: Cluster, space: str) -> None:
-    """Where nothing holds the object the first rung is the last, and to climb again does nothing."""
-    made = experiment(cluster, space, finalizers=())
-    assert [rung.name for rung in ladder(cluster, made).force_recovery()] == ["delete"]
-    assert found(cluster, made) is None
-    again = ladder(cluster, made).force_recovery()
-    assert [rung.said for rung in again] == ["it did not exist; gone"]
-
-
-def test_one_that_hangs_is_climbed_to_the_top(cluster: Cluster, space: str) -> None:
-    """Where nobody takes the finalizer away every rung is climbed in order, each is told while it happens with what the
-    controller had said, and what the daemons work from loses this experiment's entries and keeps the others'."""
-    made = experiment(cluster, space)
-    mine, other = f"{space}/{made['metadata']['name']}", f"{space}/another"
-    rules = [{"name": "a", "source": mine}, {"name": "b", "source": other}]
-    pods = cluster.resource(API_VERSION, "PodNetworkChaos")
-    pods.create(
-        {"metadata": {"name": "web-0"}, "spec": {"iptables": rules, "ipsets": rules[1:]}}, space
+def force_recovery(cluster, experiment, *, timeout_scale=0.1, on_step=None, **options):
+    """Recovers an experiment, and returns the steps that were needed."""
+    metadata = experiment["metadata"]
+    options.setdefault("uid", metadata["uid"])
+    recovery = ForcedRecovery(
+        cluster.client,
+        experiment["kind"],
+        metadata["namespace"],
+        metadata["name"],
+        steps=RecoverySteps(on_step, timeout_scale),
+        **options,
     )
-    messages: list[str] = []
-    rungs = ladder(cluster, made, tell=lambda rung: messages.append(rung.name)).force_recovery()
-    assert [rung.name for rung in rungs] == messages == ["delete", "touch", "finalizer", "sweep"]
-    assert "unable to flush ip sets for pod web-0" in rungs[0].said
-    assert all(rung.ended >= rung.began for rung in rungs)
-    assert found(cluster, made) is None
-    left = pods.get("web-0", space)["spec"]
-    assert left == {"iptables": rules[1:], "ipsets": rules[1:]}
+    return recovery.force_recovery()
 
 
-def test_another_object_of_the_same_name_is_let_be(cluster: Cluster, space: str) -> None:
-    """An experiment is its uid: what was made under its name later is somebody else's."""
-    made = experiment(cluster, space, finalizers=())
-    rungs = ladder(cluster, made, uid="00000000-0000-0000-0000-000000000000").force_recovery()
-    assert [rung.name for rung in rungs] == ["delete"]
-    assert found(cluster, made) is not None
+def names(steps):
+    return [step.name for step in steps]
 
 
-def test_one_that_cannot_be_injected_is_not_waited_for_long(cluster: Cluster, space: str) -> None:
-    """Where the controller has said that it fails, the patience is the short one; where it said nothing, the long."""
-    hopeless, silent = experiment(cluster, space), experiment(cluster, space)
-    silent["status"]["experiment"]["containerRecords"][0]["events"] = []
-    cluster.resource(API_VERSION, "NetworkChaos").replace(silent, space)
-    short, long = (ladder(cluster, one, wait=0.2).force_recovery() for one in (hopeless, silent))
-    took = [rungs[0].ended - rungs[0].began for rungs in (short, long)]
-    assert took[0] >= HOPELESS["delete"] * 0.2
-    assert took[1] >= STEP_TIMEOUTS["delete"] * 0.2
+def duration(step):
+    return step.ended - step.began
 
 
-def test_what_a_schedule_has_started_is_climbed_for(cluster: Cluster, space: str) -> None:
-    """Also when the schedule itself is gone: its name is in the owners of what it started, and is used once."""
-    made = experiment(cluster, space)
-    other = experiment(cluster, space)
-    owner = {
-        "apiVersion": API_VERSION,
-        "kind": "Schedule",
-        "name": "gone-1",
-        "uid": "0",
-        "controller": True,
-    }
-    chaos = cluster.resource(API_VERSION, "NetworkChaos")
-    chaos.patch(made["metadata"]["name"], {"metadata": {"ownerReferences": [owner]}}, space)
-    take_back(cluster, {"kind": "NetworkChaos", "namespace": space, "name": "never-made"})
-    assert [meta["name"] for _, meta in started(cluster.client, "Schedule", space, "gone-1")] == [
-        made["metadata"]["name"]
-    ]
-    assert found(cluster, other) is not None
+def experiment_exists(cluster, experiment):
+    metadata = experiment["metadata"]
+    experiments = cluster.resource(API_VERSION, experiment["kind"])
+    return experiments.find(metadata["name"], metadata["namespace"]) is not None
 
 
-def test_a_sweep_that_sees_not_all_is_an_error(cluster: Cluster, space: str) -> None:
-    """Who may not list what the daemons work from cannot say that nothing is left, and does not."""
-    rules = [{"apiGroups": ["chaos-mesh.org"], "resources": ["networkchaos"], "verbs": ["*"]}]
-    role = {"apiVersion": "rbac.authorization.k8s.io/v1", "metadata": {"name": "narrow"}}
+def pod_exists(cluster, namespace, name):
+    return cluster.resource("v1", "Pod").find(name, namespace) is not None
+
+
+def grant(cluster, user, verbs, resource, *, group="", namespace=""):
+    """Grants verbs in a namespace or in the whole cluster, and waits until the grant is in effect."""
+    kind = "Role" if namespace else "ClusterRole"
+    name = nonce(user)
+    header = {"apiVersion": f"{RBAC}/v1", "metadata": {"name": name}}
+    rule = {"apiGroups": [group], "resources": [resource], "verbs": verbs}
+    role = {**header, "kind": kind, "rules": [rule]}
     binding = {
-        "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": "narrow"},
-        "subjects": [{"apiGroup": "rbac.authorization.k8s.io", "kind": "User", "name": "narrow"}],
+        **header,
+        "kind": f"{kind}Binding",
+        "roleRef": {"apiGroup": RBAC, "kind": kind, "name": name},
+        "subjects": [{"apiGroup": RBAC, "kind": "User", "name": user}],
     }
-    cluster.apply(
-        [{**role, "kind": "Role", "rules": rules}, {**role, "kind": "RoleBinding", **binding}],
-        space,
+    cluster.apply([role, binding], namespace)
+
+    persona = Persona(cluster, "user", user=user)
+    eventually(
+        lambda: persona.may(verbs[0], group=group, resource=resource, namespace=namespace)[0],
+        what=f"{user} may {verbs[0]} {resource}",
     )
-    await_rights(cluster, "narrow", ("delete", "networkchaos", space))
-    meta = experiment(cluster, space, finalizers=())["metadata"]
-    climbing = ForcedRecovery(
-        cluster.user("narrow"), "NetworkChaos", space, meta["name"], steps=RecoverySteps(wait=0.1)
-    )
-    with pytest.raises(
-        NotUndone, match="its leftovers are unknown: PodNetworkChaos cannot be listed"
-    ):
-        climbing.force_recovery()
-    assert "sweep" in [rung.name for rung in climbing.steps.done]
 
 
-def webhook(space: str) -> dict[str, Any]:
-    """A webhook that refuses every change of the namespace's experiments, since nothing answers at its address."""
+class TestDeletion:
+    def test_an_experiment_without_finalizers_is_only_deleted(self, cluster, namespace):
+        experiment = create_experiment(cluster, namespace, finalizers=())
+
+        steps = force_recovery(cluster, experiment)
+
+        assert names(steps) == ["delete"]
+        assert not experiment_exists(cluster, experiment)
+
+    def test_a_second_recovery_does_nothing(self, cluster, namespace):
+        experiment = create_experiment(cluster, namespace, finalizers=())
+        force_recovery(cluster, experiment)
+
+        (step,) = force_recovery(cluster, experiment)
+
+        assert step.said == "it did not exist; gone"
+
+    def test_an_experiment_with_the_same_name_and_another_uid_is_kept(self, cluster, namespace):
+        experiment = create_experiment(cluster, namespace, finalizers=())
+
+        steps = force_recovery(cluster, experiment, uid="00000000-0000-0000-0000-000000000000")
+
+        assert names(steps) == ["delete"]
+        assert experiment_exists(cluster, experiment)
+
+    def test_undoing_an_experiment_that_was_never_created_keeps_others(self, cluster, namespace):
+        other = create_experiment(cluster, namespace)
+
+        take_back(cluster, {"kind": "NetworkChaos", "namespace": namespace, "name": "absent"})
+
+        assert experiment_exists(cluster, other)
+
+    def test_it_waits_at_least_the_short_timeout_after_a_failed_injection(self, cluster, namespace):
+        experiment = create_experiment(cluster, namespace)
+
+        steps = force_recovery(cluster, experiment, timeout_scale=0.2)
+
+        assert duration(steps[0]) >= FAILED_INJECTION_TIMEOUTS["delete"] * 0.2
+
+    def test_it_waits_the_full_timeout_if_no_failure_is_reported(self, cluster, namespace):
+        experiment = create_experiment(cluster, namespace)
+        experiment["status"]["experiment"]["containerRecords"][0]["events"] = []
+        cluster.resource(API_VERSION, "NetworkChaos").replace(experiment, namespace)
+
+        steps = force_recovery(cluster, experiment, timeout_scale=0.2)
+
+        assert duration(steps[0]) >= STEP_TIMEOUTS["delete"] * 0.2
+
+    def test_the_experiments_of_a_deleted_schedule_are_found(self, cluster, namespace):
+        create_experiment(cluster, namespace)  # has no owner
+        scheduled = create_experiment(cluster, namespace)["metadata"]["name"]
+        owner = {
+            "apiVersion": API_VERSION,
+            "kind": "Schedule",
+            "name": "nightly",
+            "uid": "0",
+            "controller": True,
+        }
+        patch = {"metadata": {"ownerReferences": [owner]}}
+        cluster.resource(API_VERSION, "NetworkChaos").patch(scheduled, patch, namespace)
+
+        experiments = started(cluster.client, "Schedule", namespace, "nightly")
+
+        assert [metadata["name"] for _, metadata in experiments] == [scheduled]
+
+    def test_recovery_fails_if_leftovers_cannot_be_listed(self, cluster, namespace):
+        grant(
+            cluster, "limited", ["*"], "networkchaos", group="chaos-mesh.org", namespace=namespace
+        )
+        name = create_experiment(cluster, namespace, finalizers=())["metadata"]["name"]
+        steps = RecoverySteps(wait=0.1)
+        recovery = ForcedRecovery(
+            cluster.user("limited"), "NetworkChaos", namespace, name, steps=steps
+        )
+
+        with pytest.raises(
+            NotUndone, match="its leftovers are unknown: PodNetworkChaos cannot be listed"
+        ):
+            recovery.force_recovery()
+
+        assert "sweep" in names(steps.done)
+
+
+@pytest.fixture(scope="class")
+def recovery(cluster):
+    """Recovers an experiment whose finalizer stays. Its pod also has a network rule of another experiment."""
+    namespace = cluster.create_namespace("stuck")
+    experiment = create_experiment(cluster, namespace)
+    other_rule = {"name": "other", "source": f"{namespace}/other"}
+    rules = {"iptables": [network_rule_of(experiment), other_rule], "ipsets": [other_rule]}
+    create_pod_network_chaos(cluster, namespace, "web-0", spec=rules)
+
+    reported_steps = []
+    steps = force_recovery(cluster, experiment, on_step=reported_steps.append)
+    yield SimpleNamespace(
+        namespace=namespace,
+        experiment=experiment,
+        other_rule=other_rule,
+        steps=steps,
+        reported_steps=reported_steps,
+    )
+
+    cluster.delete_namespace(namespace, wait=False)
+
+
+class TestStuckFinalizer:
+    def test_the_steps_escalate_until_the_experiment_is_deleted(self, cluster, recovery):
+        assert names(recovery.steps) == ["delete", "touch", "finalizer", "sweep"]
+        assert not experiment_exists(cluster, recovery.experiment)
+
+    def test_each_step_is_reported_with_its_duration(self, recovery):
+        assert names(recovery.reported_steps) == names(recovery.steps)
+        assert min(map(duration, recovery.steps)) >= 0
+
+    def test_the_first_step_quotes_the_error_of_the_injection(self, recovery):
+        assert DAEMON_ERROR in recovery.steps[0].said
+
+    def test_only_the_network_rules_of_this_experiment_are_removed(self, cluster, recovery):
+        pod_chaos = cluster.resource(API_VERSION, "PodNetworkChaos").get(
+            "web-0", recovery.namespace
+        )
+
+        assert pod_chaos["spec"] == {
+            "iptables": [recovery.other_rule],
+            "ipsets": [recovery.other_rule],
+        }
+
+
+def unreachable_webhook(namespace):
+    """A webhook that blocks each update of an experiment in the namespace, as when the controller is down."""
     rule = {
         "apiGroups": ["chaos-mesh.org"],
         "apiVersions": ["v1alpha1"],
@@ -200,255 +278,326 @@ def webhook(space: str) -> dict[str, Any]:
         "resources": ["networkchaos"],
     }
     return {
-        "apiVersion": "admissionregistration.k8s.io/v1",
-        "kind": "ValidatingWebhookConfiguration",
-        "metadata": {"name": f"down-{space}"},
-        "webhooks": [
-            {
-                "name": "down.chaos-mesh.org",
-                "clientConfig": {"url": "https://127.0.0.1:1/"},
-                "rules": [rule],
-                "failurePolicy": "Fail",
-                "sideEffects": "None",
-                "timeoutSeconds": 1,
-                "admissionReviewVersions": ["v1"],
-                "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": space}},
-            }
-        ],
+        "name": "down.chaos-mesh.org",
+        "clientConfig": {"url": "https://127.0.0.1:1/"},
+        "rules": [rule],
+        "failurePolicy": "Fail",
+        "sideEffects": "None",
+        "timeoutSeconds": 1,
+        "admissionReviewVersions": ["v1"],
+        "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}},
     }
 
 
-def test_webhooks_that_are_down_are_waited_for(cluster: Cluster, space: str) -> None:
-    """While the controller is away its webhooks refuse every change: the way back goes on when they answer again, and
-    says what is the matter when they do not."""
-    made = experiment(cluster, space)
-    cluster.apply([webhook(space)])
-    hooks = cluster.resource("admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration")
-    chaos = cluster.resource(API_VERSION, "NetworkChaos")
-
-    def refused() -> bool:
-        try:
-            chaos.patch(
-                made["metadata"]["name"], {"metadata": {"labels": {"a": "b"}}}, space, dry_run=True
-            )
-        except ApiError as error:
-            return "webhook" in error.message
-        return False
-
-    eventually(refused, what="the webhook is in force")
+def webhook_blocks_updates(cluster, experiment):
+    metadata = experiment["metadata"]
+    experiments = cluster.resource(API_VERSION, "NetworkChaos")
+    patch = {"metadata": {"labels": {"a": "b"}}}
     try:
-        with pytest.raises(NotUndone, match="the Chaos Mesh webhooks") as said:
-            ladder(cluster, made, wait=0.02).force_recovery()
-        assert "controller" in str(said.value)
-        assert found(cluster, made) is not None
-        back = threading.Timer(1.0, lambda: hooks.delete(f"down-{space}"))
-        back.start()
-        assert ladder(cluster, made, wait=0.3).force_recovery()[-1].name == "finalizer"
-        back.join()
-    finally:
-        if hooks.find(f"down-{space}"):
-            hooks.delete(f"down-{space}")
-    assert found(cluster, made) is None
+        experiments.patch(metadata["name"], patch, metadata["namespace"], dry_run=True)
+    except ApiError as error:
+        return "webhook" in error.message
+    return False
 
 
-@pytest.mark.parametrize(
-    ("least", "ready", "goes"),
-    [(1, True, True), (2, True, False), (2, False, True)],
-    ids=["spare", "needed", "down"],
-)
-def test_a_pod_that_still_feels_it_is_replaced_as_its_budget_allows(
-    cluster: Cluster, space: str, least: int, ready: bool, goes: bool
-) -> None:
-    """Where a daemon does not follow, the pod makes way for another one: evicted while it serves, so that its budget is
-    kept, and what stays then is told; deleted when it does not serve, since no budget counts it."""
-    name = workload(cluster, space, least=least, ready=ready)
-    made = experiment(cluster, space)
-    pods = cluster.resource(API_VERSION, "PodNetworkChaos")
-    rules = [{"name": "a", "source": f"{space}/{made['metadata']['name']}"}]
-    pods.create(
-        {
-            "metadata": {"name": name},
-            "spec": {"iptables": rules},
-            "status": {"observedGeneration": 0},
-        },
-        space,
-    )
-    climbing = ladder(
-        cluster, made, wait=0.5 if goes else 0.1
-    )  # a pod that goes is waited for, and no longer than that
-    if goes:
-        assert climbing.force_recovery()[-1].name == "replace"
-        assert cluster.resource("v1", "Pod").find(name, space) is None
-        return
-    with pytest.raises(
-        NotUndone,
-        match=r"may still be affected: .*it has not reconciled the object yet; its PodDisruptionBudget blocks",
-    ) as said:
-        climbing.force_recovery()
-    assert f"delete the pod {space}/{name}" in str(said.value)
-    assert cluster.resource("v1", "Pod").find(name, space) is not None
+class TestUnavailableController:
+    @pytest.fixture
+    def experiment(self, cluster, namespace):
+        return create_experiment(cluster, namespace)
 
-
-@pytest.mark.parametrize("error", ["", "unable to flush ip sets"], ids=["applied", "failed"])
-def test_a_pod_is_replaced_if_its_daemon_failed_to_undo_the_fault(
-    cluster: Cluster, space: str, error: str
-) -> None:
-    """The controller has removed the entries from the per-pod object, so only its status shows the failure."""
-    name = workload(cluster, space, least=1)
-    stuck = experiment(cluster, space, hit=name)
-    status = {"observedGeneration": 1, "failedMessage": error}
-    cluster.resource(API_VERSION, "PodNetworkChaos").create(
-        {"metadata": {"name": name}, "status": status}, space
-    )
-    steps = ladder(cluster, stuck, wait=0.5).force_recovery()
-    assert steps[-1].name == ("replace" if error else "finalizer")
-    assert error in steps[-1].said
-    assert (cluster.resource("v1", "Pod").find(name, space) is None) == bool(error)
-
-
-def test_a_pod_that_a_fault_was_not_taken_back_from_is_replaced(
-    cluster: Cluster, space: str
-) -> None:
-    """A stress that was injected ends with its pod when nobody takes its finalizer away."""
-    name = workload(cluster, space, least=1)
-    made = experiment(cluster, space, kind="StressChaos", hit=name)
-    assert [rung.name for rung in ladder(cluster, made, wait=0.5).force_recovery()] == [
-        "delete",
-        "touch",
-        "finalizer",
-        "replace",
-    ]
-    assert cluster.resource("v1", "Pod").find(name, space) is None
-
-
-@pytest.mark.parametrize("hours", [1, -1], ids=["died", "leads-on"])
-def test_what_a_controller_began_and_did_not_write_down(
-    cluster: Cluster, space: str, hours: int
-) -> None:
-    """The object goes at once, since nobody knows of an injection. Where another controller leads by now, the pod may
-    be under stress all the same, and makes way for another one."""
-    name = workload(cluster, space, least=1)
-    made = experiment(cluster, space, kind="StressChaos", finalizers=())
-    leads = datetime.fromisoformat(made["metadata"]["creationTimestamp"]) + timedelta(hours=hours)
-    rungs = ladder(
-        cluster, made, pods=(f"{space}/{name}",), leads=lambda: leads, wait=0.3
-    ).force_recovery()
-    assert [rung.name for rung in rungs] == ["delete", "replace"][: 1 + (hours > 0)]
-    assert (cluster.resource("v1", "Pod").find(name, space) is None) is (hours > 0)
-
-
-def test_a_pod_gets_its_own_images_back(cluster: Cluster, space: str) -> None:
-    """Also when the experiment is gone and its controller never wrote down that it had changed the pod."""
-    name, own = workload(cluster, space, least=2), canary.IMAGE
-    key = "chaos-mesh-fail-1-pod-failure-pause-normal-image"
-    pods = cluster.resource("v1", "Pod")
-    changed = {
-        "metadata": {"annotations": {key: own}},
-        "spec": {"containers": [{"name": "pause", "image": "nothing"}]},
-    }
-    pods.patch(name, changed, space, content_type="application/strategic-merge-patch+json")
-    take_back(
-        cluster,
-        {"kind": "PodChaos", "namespace": space, "name": "fail-1", "pods": [f"{space}/{name}"]},
-    )
-    pod = pods.get(name, space)
-    assert pod["spec"]["containers"][0]["image"] == own
-    assert key not in (pod["metadata"].get("annotations") or {})
-
-
-def test_a_fault_whose_kind_is_gone_ends_with_its_pod(cluster: Cluster, space: str) -> None:
-    """Chaos Mesh was removed amid it: no object is left that says so, and the pod may feel it all the same."""
-    name = workload(cluster, space, least=1)
-    way = {"kind": "TimeChaos", "namespace": space, "name": "late-1", "pods": [f"{space}/{name}"]}
-    assert "Chaos Mesh was removed" in take_back(cluster, way)
-    assert cluster.resource("v1", "Pod").find(name, space) is None
-
-
-def test_a_controller_that_is_away_is_waited_for(cluster: Cluster, space: str) -> None:
-    """The rungs count the time in which somebody is at work; where nobody comes, that is what is said."""
-    away = ["nobody leads"] * 4
-    made = experiment(cluster, space)
-    rungs = ladder(cluster, made, idle=lambda: away.pop() if away else "").force_recovery()
-    assert away == []
-    assert rungs[0].ended - rungs[0].began >= 0.5 + HOPELESS["delete"] * 0.1
-    with pytest.raises(NotUndone, match=r"cannot be undone: .*nobody leads"):
-        ladder(
-            cluster, experiment(cluster, space), wait=0.02, idle=lambda: "nobody leads"
-        ).force_recovery()
-
-
-def test_the_lease_shows_whether_the_controller_runs(cluster: Cluster, space: str) -> None:
-    """A lease that nobody renews is that of a controller that died; a way back gives it up for the next one. One that
-    is renewed, or not needed, is let be."""
-    controller(cluster, space)
-    assert controller_lease.release_stale_lease(cluster) == ""
-    leases = cluster.resource("coordination.k8s.io/v1", "Lease")
-    dead = {
-        "holderIdentity": "chaos-controller-manager-1-a_b",
-        "renewTime": "2025-01-01T00:00:00.000000Z",
-    }
-    leases.create({"metadata": {"name": controller_lease.LEASE}, "spec": dead}, space)
-    assert (
-        "no Chaos Mesh controller is the leader: the Lease was last renewed"
-        in controller_lease.inactive_reason(cluster)
-    )
-    assert (
-        leases.get(controller_lease.LEASE, space)["spec"]["holderIdentity"]
-        == dead["holderIdentity"]
-    )
-    controller_lease.release_stale_lease(cluster)
-    assert "holderIdentity" not in leases.get(controller_lease.LEASE, space)["spec"]
-    assert "the Lease has no holder" in controller_lease.release_stale_lease(cluster)
-    leases.patch(
-        controller_lease.LEASE,
-        {"spec": {**dead, "renewTime": "2999-01-01T00:00:00.000000Z"}},
-        space,
-    )
-    assert controller_lease.release_stale_lease(cluster) == ""
-    assert (
-        leases.get(controller_lease.LEASE, space)["spec"]["holderIdentity"]
-        == dead["holderIdentity"]
-    )
-    assert controller_lease.leading_since(cluster) is None
-    leases.patch(
-        controller_lease.LEASE, {"spec": {"acquireTime": "2026-05-01T10:00:00.000000Z"}}, space
-    )
-    assert controller_lease.leading_since(cluster) == datetime(2026, 5, 1, 10, tzinfo=UTC)
-
-
-def test_where_it_may_not_act_nothing_is_begun(cluster: Cluster, space: str) -> None:
-    """Namespaces that the controller filters out, and rights that are missing on the object or on its targets, are told
-    before anything is injected."""
-    controller(cluster, space, ENABLE_FILTER_NAMESPACE="true")
-    with pytest.raises(Inconclusive, match=r"chaos-mesh\.org/inject=enabled"):
-        install.usable(cluster, "cut", "NetworkChaos", space, [space])
-    cluster.resource("v1", "Namespace").patch(
-        space, {"metadata": {"annotations": {install.ALLOWED: "enabled"}}}
-    )
-    install.usable(cluster, "cut", "NetworkChaos", space, [space])
-
-    rbac = "rbac.authorization.k8s.io"
-    own = {
-        "apiGroups": ["chaos-mesh.org"],
-        "resources": ["networkchaos"],
-        "verbs": ["create", "get", "patch", "delete"],
-    }
-    look = [
-        {"apiGroups": ["apps"], "resources": ["deployments"], "verbs": ["list"]},
-        {"apiGroups": [""], "resources": ["pods"], "verbs": ["list"]},
-        {"apiGroups": [""], "resources": ["namespaces"], "verbs": ["get"]},
-    ]
-    subjects = [{"apiGroup": rbac, "kind": "User", "name": "half"}]
-    base = {"apiVersion": f"{rbac}/v1"}
-    for kind, rules, where in (("Role", [own], space), ("ClusterRole", look, "")):
-        name = nonce("half")
-        bound = {"roleRef": {"apiGroup": rbac, "kind": kind, "name": name}, "subjects": subjects}
-        role = {**base, "kind": kind, "metadata": {"name": name}, "rules": rules}
-        cluster.apply(
-            [role, {**base, "kind": f"{kind}Binding", "metadata": {"name": name}, **bound}], where
+    @pytest.fixture
+    def webhook_outage(self, cluster, namespace, experiment):
+        """Blocks updates of the experiment until the test calls ``end``."""
+        webhooks = cluster.resource(
+            "admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration"
         )
-    await_rights(cluster, "half", ("create", "networkchaos", space), ("get", "namespaces", ""))
-    half = Cluster(cluster.state, cluster.provider, run=cluster.run, private=cluster.private)
-    half.__dict__["client"] = cluster.user("half")
-    with pytest.raises(Inconclusive, match=f"no permission to update networkchaos in {space}"):
-        install.usable(half, "cut", "NetworkChaos", space, [space])
+        name = f"down-{namespace}"
+        webhooks.create({"metadata": {"name": name}, "webhooks": [unreachable_webhook(namespace)]})
+        eventually(lambda: webhook_blocks_updates(cluster, experiment), what="updates are blocked")
+
+        yield SimpleNamespace(end=partial(webhooks.delete, name))
+
+        if webhooks.find(name):
+            webhooks.delete(name)
+
+    @pytest.mark.usefixtures("webhook_outage")
+    def test_recovery_fails_if_the_webhooks_stay_down(self, cluster, experiment):
+        with pytest.raises(NotUndone, match="the Chaos Mesh webhooks") as failure:
+            force_recovery(cluster, experiment, timeout_scale=0.02)
+
+        assert "controller" in str(failure.value)
+        assert experiment_exists(cluster, experiment)
+
+    def test_recovery_resumes_when_the_webhooks_return(
+        self, cluster, namespace, experiment, webhook_outage
+    ):
+        # A failed recovery leaves the experiment terminating.
+        cluster.resource(API_VERSION, "NetworkChaos").delete(
+            experiment["metadata"]["name"], namespace
+        )
+        timer = threading.Timer(1.0, webhook_outage.end)
+
+        timer.start()
+        steps = force_recovery(cluster, experiment, timeout_scale=0.3)
+        timer.join()
+
+        assert steps[-1].name == "finalizer"
+        assert not experiment_exists(cluster, experiment)
+
+    def test_time_without_a_leader_does_not_count_towards_the_timeout(self, cluster, experiment):
+        inactive_reasons = iter(["no leader"] * 4)
+
+        steps = force_recovery(cluster, experiment, idle=lambda: next(inactive_reasons, ""))
+
+        assert list(inactive_reasons) == []
+        assert duration(steps[0]) >= 0.5 + FAILED_INJECTION_TIMEOUTS["delete"] * 0.1
+
+    def test_recovery_fails_if_no_leader_is_elected(self, cluster, experiment):
+        with pytest.raises(NotUndone, match=r"cannot be undone: .*no leader"):
+            force_recovery(cluster, experiment, timeout_scale=0.02, idle=lambda: "no leader")
+
+
+def create_unreconciled_partition(cluster, namespace, pod):
+    """Creates an experiment on a pod whose daemon no longer applies changes of its network rules."""
+    experiment = create_experiment(cluster, namespace)
+    rules = {"iptables": [network_rule_of(experiment)]}
+    create_pod_network_chaos(cluster, namespace, pod, spec=rules, status={"observedGeneration": 0})
+    return experiment
+
+
+class TestAffectedPods:
+    @pytest.fixture
+    def pod(self, cluster, namespace):
+        """The name of a pod that its PodDisruptionBudget allows to be evicted."""
+        return workload(cluster, namespace, least=1)
+
+    @pytest.mark.parametrize(
+        ("min_available", "ready"),
+        [(1, True), (2, False)],
+        ids=["the budget allows it", "the pod is not ready"],
+    )
+    def test_an_unreconciled_pod_is_replaced(self, cluster, namespace, min_available, ready):
+        pod = workload(cluster, namespace, least=min_available, ready=ready)
+        experiment = create_unreconciled_partition(cluster, namespace, pod)
+
+        steps = force_recovery(cluster, experiment, timeout_scale=0.5)
+
+        assert steps[-1].name == "replace"
+        assert not pod_exists(cluster, namespace, pod)
+
+    def test_a_pod_that_its_budget_protects_is_kept_and_reported(self, cluster, namespace):
+        pod = workload(cluster, namespace, least=2)
+        experiment = create_unreconciled_partition(cluster, namespace, pod)
+        reason = "it has not reconciled the object yet; its PodDisruptionBudget blocks"
+
+        with pytest.raises(NotUndone, match=f"may still be affected: .*{reason}") as failure:
+            force_recovery(cluster, experiment)
+
+        assert f"delete the pod {namespace}/{pod}" in str(failure.value)
+        assert pod_exists(cluster, namespace, pod)
+
+    def test_a_pod_is_kept_if_its_daemon_undid_the_fault(self, cluster, namespace, pod):
+        experiment = create_experiment(cluster, namespace, injected_pod=pod)
+        status = {"observedGeneration": 1, "failedMessage": ""}
+        create_pod_network_chaos(cluster, namespace, pod, status=status)
+
+        steps = force_recovery(cluster, experiment, timeout_scale=0.5)
+
+        assert steps[-1].name == "finalizer"
+        assert pod_exists(cluster, namespace, pod)
+
+    def test_a_pod_is_replaced_if_its_daemon_failed_to_undo_the_fault(
+        self, cluster, namespace, pod
+    ):
+        """The controller has removed the rules from the PodNetworkChaos, so only its status shows the failure."""
+        experiment = create_experiment(cluster, namespace, injected_pod=pod)
+        status = {"observedGeneration": 1, "failedMessage": DAEMON_ERROR}
+        create_pod_network_chaos(cluster, namespace, pod, status=status)
+
+        steps = force_recovery(cluster, experiment, timeout_scale=0.5)
+
+        assert steps[-1].name == "replace"
+        assert DAEMON_ERROR in steps[-1].said
+        assert not pod_exists(cluster, namespace, pod)
+
+    def test_a_pod_is_replaced_if_its_stress_was_not_undone(self, cluster, namespace, pod):
+        experiment = create_experiment(cluster, namespace, kind="StressChaos", injected_pod=pod)
+
+        steps = force_recovery(cluster, experiment, timeout_scale=0.5)
+
+        assert names(steps) == ["delete", "touch", "finalizer", "replace"]
+        assert not pod_exists(cluster, namespace, pod)
+
+    @pytest.mark.parametrize(
+        ("elected_after", "expected_steps", "is_kept"),
+        [
+            pytest.param(timedelta(hours=1), ["delete", "replace"], False, id="new leader"),
+            pytest.param(timedelta(hours=-1), ["delete"], True, id="same leader"),
+        ],
+    )
+    def test_a_pod_without_a_recorded_injection_is_replaced_only_after_a_leader_change(
+        self, cluster, namespace, pod, elected_after, expected_steps, is_kept
+    ):
+        """The previous leader may have injected the fault, and died before it wrote the status."""
+        experiment = create_experiment(cluster, namespace, kind="StressChaos", finalizers=())
+        created = datetime.fromisoformat(experiment["metadata"]["creationTimestamp"])
+
+        steps = force_recovery(
+            cluster,
+            experiment,
+            timeout_scale=0.3,
+            pods=(f"{namespace}/{pod}",),
+            leads=lambda: created + elected_after,
+        )
+
+        assert names(steps) == expected_steps
+        assert pod_exists(cluster, namespace, pod) is is_kept
+
+    def test_the_image_of_a_pod_is_restored_after_its_experiment_is_deleted(
+        self, cluster, namespace
+    ):
+        name = workload(cluster, namespace, least=2)
+        pods = cluster.resource("v1", "Pod")
+        annotation = "chaos-mesh-fail-1-pod-failure-pause-normal-image"
+        patch = {
+            "metadata": {"annotations": {annotation: canary.IMAGE}},
+            "spec": {"containers": [{"name": "pause", "image": "nothing"}]},
+        }
+        pods.patch(name, patch, namespace, content_type="application/strategic-merge-patch+json")
+        journal_entry = {
+            "kind": "PodChaos",
+            "namespace": namespace,
+            "name": "fail-1",
+            "pods": [f"{namespace}/{name}"],
+        }
+
+        take_back(cluster, journal_entry)
+
+        pod = pods.get(name, namespace)
+        assert pod["spec"]["containers"][0]["image"] == canary.IMAGE
+        assert annotation not in pod["metadata"].get("annotations", {})
+
+    def test_a_pod_is_replaced_if_chaos_mesh_was_uninstalled(self, cluster, namespace, pod):
+        # This cluster has no CRD for TimeChaos.
+        journal_entry = {
+            "kind": "TimeChaos",
+            "namespace": namespace,
+            "name": "skew-1",
+            "pods": [f"{namespace}/{pod}"],
+        }
+
+        summary = take_back(cluster, journal_entry)
+
+        assert "Chaos Mesh was removed" in summary
+        assert not pod_exists(cluster, namespace, pod)
+
+
+@pytest.fixture(scope="class")
+def controller_namespace(cluster):
+    """The namespace of a Deployment that looks like the controller, with its namespace filter turned on."""
+    name = cluster.create_namespace("controller")
+    controller(cluster, name, ENABLE_FILTER_NAMESPACE="true")
+    yield name
+    cluster.delete_namespace(name, wait=False)
+
+
+class LeaderLease:
+    """The Lease with which the controllers elect their leader."""
+
+    def __init__(self, cluster, namespace):
+        self.leases = cluster.resource("coordination.k8s.io/v1", "Lease")
+        self.namespace = namespace
+
+    def create(self, **times):
+        metadata = {"name": controller_lease.LEASE}
+        spec = {"holderIdentity": LEASE_HOLDER, **times}
+        self.leases.create({"metadata": metadata, "spec": spec}, self.namespace)
+
+    def holder(self):
+        return self.leases.get(controller_lease.LEASE, self.namespace)["spec"].get("holderIdentity")
+
+    def delete(self):
+        self.leases.delete(controller_lease.LEASE, self.namespace)
+
+
+@pytest.mark.usefixtures("controller_namespace")
+class TestLeaderLease:
+    @pytest.fixture
+    def lease(self, cluster, controller_namespace):
+        lease = LeaderLease(cluster, controller_namespace)
+        yield lease
+        lease.delete()
+
+    def test_a_ready_controller_without_a_lease_is_active(self, cluster):
+        assert controller_lease.release_stale_lease(cluster) == ""
+
+    def test_a_stale_lease_is_reported_without_changing_it(self, cluster, lease):
+        lease.create(renewTime=PAST)
+
+        reason = controller_lease.inactive_reason(cluster)
+
+        assert "no Chaos Mesh controller is the leader: the Lease was last renewed" in reason
+        assert lease.holder() == LEASE_HOLDER
+
+    def test_a_stale_lease_is_released(self, cluster, lease):
+        lease.create(renewTime=PAST)
+
+        controller_lease.release_stale_lease(cluster)
+
+        assert lease.holder() is None
+        assert "the Lease has no holder" in controller_lease.release_stale_lease(cluster)
+
+    def test_a_renewed_lease_is_not_released(self, cluster, lease):
+        lease.create(renewTime=FUTURE)
+
+        reason = controller_lease.release_stale_lease(cluster)
+
+        assert reason == ""
+        assert lease.holder() == LEASE_HOLDER
+
+    def test_leadership_starts_at_the_acquire_time(self, cluster, lease):
+        lease.create(renewTime=FUTURE, acquireTime="2026-05-01T10:00:00.000000Z")
+
+        assert controller_lease.leading_since(cluster) == datetime(2026, 5, 1, 10, tzinfo=UTC)
+
+    def test_the_start_of_leadership_is_unknown_without_an_acquire_time(self, cluster, lease):
+        lease.create(renewTime=FUTURE)
+
+        assert controller_lease.leading_since(cluster) is None
+
+
+def enable_injection(cluster, namespace):
+    patch = {"metadata": {"annotations": {install.ALLOWED: "enabled"}}}
+    cluster.resource("v1", "Namespace").patch(namespace, patch)
+
+
+def as_user(cluster, user):
+    impersonated = Cluster(
+        cluster.state, cluster.provider, run=cluster.run, private=cluster.private
+    )
+    impersonated.__dict__["client"] = cluster.user(user)
+    return impersonated
+
+
+@pytest.mark.usefixtures("controller_namespace")
+class TestPreconditions:
+    def test_a_namespace_is_refused_until_it_enables_injection(self, cluster, namespace):
+        with pytest.raises(Inconclusive, match=r"chaos-mesh\.org/inject=enabled"):
+            install.usable(cluster, "partition", "NetworkChaos", namespace, [namespace])
+
+        enable_injection(cluster, namespace)
+        install.usable(cluster, "partition", "NetworkChaos", namespace, [namespace])
+
+    def test_a_user_who_may_not_update_experiments_is_refused(self, cluster, namespace):
+        enable_injection(cluster, namespace)
+        verbs = ["create", "get", "patch", "delete"]
+        grant(cluster, "tester", verbs, "networkchaos", group="chaos-mesh.org", namespace=namespace)
+        grant(cluster, "tester", ["list"], "deployments", group="apps")
+        grant(cluster, "tester", ["list"], "pods")
+        grant(cluster, "tester", ["get"], "namespaces")
+        as_tester = as_user(cluster, "tester")
+
+        with pytest.raises(
+            Inconclusive, match=f"no permission to update networkchaos in {namespace}"
+        ):
+            install.usable(as_tester, "partition", "NetworkChaos", namespace, [namespace])
