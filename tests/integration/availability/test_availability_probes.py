@@ -1,12 +1,11 @@
-"""What the availability suite rests on, against a real control plane of three members."""
-
-from __future__ import annotations
+"""The probes and faults that the availability suite uses, on a real control plane with three members."""
 
 import base64
 import json
+from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from types import SimpleNamespace
 
 import pytest
 
@@ -37,421 +36,541 @@ from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads import inventory
 from pytest_k8sha.rules.workloads.pod_placement import spread
 from pytest_k8sha.suites.availability.control_plane import leader_election
-from pytest_k8sha.suites.availability.disruptions import eviction
-from pytest_k8sha.suites.availability.disruptions import pod_rescheduling as losing
+from pytest_k8sha.suites.availability.disruptions import eviction, pod_rescheduling
 from tests.integration.helpers import local_clusters
 
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-GOOD = bundled("fixtures", "workloads", "good.yaml")
-TOLERATION = 2
+SHOP_MANIFESTS = bundled("fixtures", "workloads", "good.yaml")
+TOLERATION_SECONDS = 2
+MEMBERS = (0, 1, 2)
+LOGIN_METHODS = ["certificate", "token", "plugin-token", "plugin-certificate"]
 
 
 @pytest.fixture(scope="module")
-def three(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """A cluster of three members with the good workloads on it."""
-    base = tmp_path_factory.mktemp("three")
-    provider = local_clusters.provider_in(base)
-    made = local_clusters.make(
-        provider, base, "three", ProcessId.own(), members=3, node_grace=10, toleration=TOLERATION
-    )
+def ha_cluster(tmp_path_factory):
+    """A cluster with three control plane members, and correct workloads in the namespace shop."""
+    folder = tmp_path_factory.mktemp("three")
+    provider = local_clusters.provider_in(folder)
+    options = {"members": 3, "node_grace": 10, "toleration": TOLERATION_SECONDS}
+    state = local_clusters.make(provider, folder, "three", ProcessId.own(), **options).state
     try:
-        cluster = Cluster(
-            made.state, provider, run=Run("r-test", "test", 9_999_999_999), private=base
-        )
-        cluster.apply(manifests.load([GOOD]))
+        cluster = Cluster(state, provider, run=Run("r-test", "test", 9_999_999_999), private=folder)
+        cluster.apply(manifests.load([SHOP_MANIFESTS]))
         yield cluster
     finally:
-        provider.delete(made.state)
-
-
-def evictable(cluster: Cluster) -> inventory.Inventory:
-    """The good workloads, once their budgets have counted them: until then these let nobody go."""
-    found, budgets = (
-        inventory.settled(cluster, {"shop"}),
-        cluster.resource("policy/v1", "PodDisruptionBudget"),
-    )
-    eventually(
-        lambda: all(budget["status"].get("disruptionsAllowed") for budget in budgets.list("shop")),
-        what="every budget lets somebody go",
-        timeout=60,
-    )
-    return found
-
-
-def ask_who(client: Any) -> dict[str, Any]:
-    body = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}
-    info: dict[str, Any] = client.request(
-        "POST", "/apis/authentication.k8s.io/v1/selfsubjectreviews", body=body
-    )
-    return info["status"]["userInfo"]
-
-
-def test_each_member_is_dialled_by_itself(three: Cluster) -> None:
-    """Three endpoints lead to three servers, told apart by the audit log; the certificate is checked by name."""
-    found = control_plane.endpoints(three)
-    assert len({endpoint.url for endpoint in found}) == 3
-    logs = [three.provider.logs(three.state)[f"audit-{n}"] for n in range(3)]
-    for number, endpoint in enumerate(found):
-        name = f"dialled-{number}"
-        with pytest.raises(ApiError):
-            three.client.at(endpoint.url, server_name=control_plane.SERVER_NAME).get(
-                f"/api/v1/namespaces/{name}"
-            )
-        assert [name in log.read_text() for log in logs] == [n == number for n in range(3)]
+        provider.delete(state)
 
 
 @pytest.fixture
-def logins(three: Cluster, tmp_path: Path) -> dict[str, Cluster]:
-    """The cluster by kubeconfigs of the same server and other users: with a certificate, with a token, and with plugins
-    that return either."""
-    rights = {
-        "apiGroup": "rbac.authorization.k8s.io",
-        "kind": "ClusterRole",
-        "name": "cluster-admin",
-    }
-    subject = {"kind": "ServiceAccount", "name": "default", "namespace": "default"}
+def shop(ha_cluster):
+    return inventory.settled(ha_cluster, {"shop"})
+
+
+@contextmanager
+def temporary_namespace(cluster, **options):
+    name = cluster.create_namespace("test", **options)
+    try:
+        yield name
+    finally:
+        cluster.delete_namespace(name, wait=False)
+
+
+def with_ceiling(cluster, ceiling, folder):
+    return Cluster(
+        cluster.state, cluster.provider, run=cluster.run, private=folder, ceiling=ceiling
+    )
+
+
+def with_credentials(cluster, credentials, folder):
+    """The same cluster, through a kubeconfig whose user has these credentials."""
+    config = kubeconfig.load(cluster.state.kubeconfig).config
+    user = {**config["users"][0], "user": credentials}
+    path = folder / "kubeconfig"
+    path.write_text(json.dumps({**config, "users": [user]}))
+
+    state = replace(cluster.state, kubeconfig=str(path))
+    return Cluster(state, cluster.provider, run=cluster.run, private=folder)
+
+
+def names(objects):
+    return [obj["metadata"]["name"] for obj in objects]
+
+
+def failed_findings(judge):
+    return [finding for finding in judge.findings if finding.verdict is Verdict.FAILED]
+
+
+def user_info(client):
+    review = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}
+    path = "/apis/authentication.k8s.io/v1/selfsubjectreviews"
+    return client.request("POST", path, body=review)["status"]["userInfo"]
+
+
+def members_that_audited(cluster, text):
+    logs = cluster.provider.logs(cluster.state)
+    return [member for member in MEMBERS if text in logs[f"audit-{member}"].read_text()]
+
+
+@pytest.fixture
+def member_urls(ha_cluster):
+    return [endpoint.url for endpoint in control_plane.endpoints(ha_cluster)]
+
+
+class TestDirectConnection:
+    def test_each_member_has_its_own_endpoint(self, member_urls):
+        assert len(set(member_urls)) == len(MEMBERS)
+
+    @pytest.mark.parametrize("member", MEMBERS)
+    def test_reaches_only_the_selected_member(self, ha_cluster, member_urls, member):
+        client = ha_cluster.client.at(member_urls[member], server_name=control_plane.SERVER_NAME)
+        marker = f"sent-to-member-{member}"
+
+        with pytest.raises(ApiError):
+            client.get(f"/api/v1/namespaces/{marker}")
+
+        assert members_that_audited(ha_cluster, marker) == [member]
+
+    def test_rejects_a_certificate_for_another_name(self, ha_cluster, member_urls):
+        client = ha_cluster.client.at(member_urls[0], server_name="elsewhere.example.com")
+
+        with pytest.raises(TransportError) as caught:
+            client.get("/readyz")
+
+        assert caught.value.kind == "tls"
+
+    def test_keeps_the_identity(self, ha_cluster, member_urls):
+        client = ha_cluster.client.at(member_urls[1], server_name=control_plane.SERVER_NAME)
+
+        assert user_info(client) == user_info(ha_cluster.client)
+
+    def test_keeps_an_impersonated_user_and_groups(self, ha_cluster, member_urls):
+        jane = ha_cluster.client.impersonate("jane", ("dev", "ops"))
+
+        info = user_info(jane.at(member_urls[1], server_name=control_plane.SERVER_NAME))
+
+        assert info["username"] == "jane"
+        assert {"dev", "ops"} <= set(info["groups"])
+
+
+def create_admin_token(cluster):
+    rbac = "rbac.authorization.k8s.io"
     binding = {
-        "apiVersion": "rbac.authorization.k8s.io/v1",
+        "apiVersion": f"{rbac}/v1",
         "kind": "ClusterRoleBinding",
         "metadata": {"name": "login"},
+        "roleRef": {"apiGroup": rbac, "kind": "ClusterRole", "name": "cluster-admin"},
+        "subjects": [{"kind": "ServiceAccount", "name": "default", "namespace": "default"}],
     }
-    three.apply([{**binding, "roleRef": rights, "subjects": [subject]}])
-    path = "/api/v1/namespaces/default/serviceaccounts/default/token"
-    order = {
+    cluster.apply([binding])
+
+    token_request = {
         "apiVersion": "authentication.k8s.io/v1",
         "kind": "TokenRequest",
         "spec": {"expirationSeconds": 3600},
     }
-    token = three.client.request("POST", path, body=order)["status"]["token"]
-    admin = kubeconfig.load(three.state.kubeconfig)
-    user = admin.config["users"][0]["user"]
-    keys = ("client-certificate", "client-key")
-    certificate, key = (
-        base64.b64decode(user[f"{name}-data"]).decode()
-        if f"{name}-data" in user
-        else Path(user[name]).read_text()
-        for name in keys
-    )
+    path = "/api/v1/namespaces/default/serviceaccounts/default/token"
+    return cluster.client.request("POST", path, body=token_request)["status"]["token"]
 
-    def plugin(name: str, status: dict[str, str]) -> dict[str, Any]:
-        answer = {
-            "apiVersion": "client.authentication.k8s.io/v1",
-            "kind": "ExecCredential",
-            "status": status,
-        }
-        (tmp_path / name).write_text(json.dumps(answer))
-        return {
-            "exec": {
-                "apiVersion": answer["apiVersion"],
-                "command": "cat",
-                "args": [str(tmp_path / name)],
-                "interactiveMode": "Never",
-            }
-        }
 
-    users = {
-        "certificate": user,
-        "token": {"token": token},
-        "plugin-token": plugin("token", {"token": token}),
-        "plugin-certificate": plugin(
-            "certificate", {"clientCertificateData": certificate, "clientKeyData": key}
-        ),
+def read_pem(user, field):
+    if f"{field}-data" in user:
+        return base64.b64decode(user[f"{field}-data"]).decode()
+    return Path(user[field]).read_text()
+
+
+def exec_plugin(path, status):
+    """Kubeconfig credentials with a plugin that returns this status."""
+    version = "client.authentication.k8s.io/v1"
+    path.write_text(json.dumps({"apiVersion": version, "kind": "ExecCredential", "status": status}))
+    command = {"command": "cat", "args": [str(path)]}
+    return {"exec": {"apiVersion": version, "interactiveMode": "Never", **command}}
+
+
+def check_api_servers(cluster):
+    """Returns the verdict of AVL-API-001, and the URLs of the API servers that fail it."""
+    servers = control_plane.known(cluster)
+    responses = control_plane.answers(cluster, servers)
+    judge = Judge()
+    judge.add(control_plane.judge_health(servers, responses))
+
+    # A subject consists of the server and a path, such as /readyz.
+    failed = {finding.subject.split(" /")[0] for finding in failed_findings(judge)}
+    failed_urls = {server.url for server in servers if str(server) in failed}
+    return SimpleNamespace(verdict=judge.conclude()[0], failed_urls=failed_urls)
+
+
+def api_server_url(cluster, member):
+    listeners = cluster.provider.listeners(cluster.state)
+    ports = {(listener.component, listener.member): listener.port for listener in listeners}
+    return f"https://127.0.0.1:{ports['kube-apiserver', member]}"
+
+
+@pytest.fixture(scope="module")
+def logins(ha_cluster, tmp_path_factory):
+    """The cluster, once for each login method."""
+    folder = tmp_path_factory.mktemp("plugins")
+    token = {"token": create_admin_token(ha_cluster)}
+    admin = kubeconfig.load(ha_cluster.state.kubeconfig).config["users"][0]["user"]
+    key_pair = {
+        "clientCertificateData": read_pem(admin, "client-certificate"),
+        "clientKeyData": read_pem(admin, "client-key"),
     }
-    clusters = {}
-    for name, login in users.items():
-        file = tmp_path / f"{name}.kubeconfig"
-        file.write_text(
-            json.dumps({**admin.config, "users": [{**admin.config["users"][0], "user": login}]})
-        )
-        state = replace(three.state, kubeconfig=str(file))
-        clusters[name] = Cluster(state, three.provider, run=three.run, private=tmp_path / "private")
-    return clusters
+    credentials = {
+        "certificate": admin,
+        "token": token,
+        "plugin-token": exec_plugin(folder / "token", token),
+        "plugin-certificate": exec_plugin(folder / "certificate", key_pair),
+    }
+    return {
+        method: with_credentials(ha_cluster, credentials[method], tmp_path_factory.mktemp(method))
+        for method in LOGIN_METHODS
+    }
 
 
-def test_a_dead_api_server_is_found_by_any_login(
-    three: Cluster, logins: dict[str, Cluster]
-) -> None:
-    """AVL-API-001 asks each API server by itself, and not the load balancer, which hides the dead one."""
+@pytest.fixture(scope="module")
+def api_server_crash(ha_cluster, logins):
+    """The results for each login method, before and after one API server is killed."""
+    url = api_server_url(ha_cluster, member=1)
+    before = {method: check_api_servers(cluster) for method, cluster in logins.items()}
 
-    def verdict(cluster: Cluster) -> tuple[Verdict, set[str]]:
-        servers, judge = control_plane.known(cluster), Judge()
-        judge.add(control_plane.judge_health(servers, control_plane.answers(cluster, servers)))
-        failed = {
-            finding.subject.split(" /")[0]
-            for finding in judge.findings
-            if finding.verdict is Verdict.FAILED
-        }
-        return judge.conclude()[0], {server.url for server in servers if str(server) in failed}
-
-    assert {name: verdict(cluster) for name, cluster in logins.items()} == dict.fromkeys(
-        logins, (Verdict.PASSED, set())
-    )
-    listeners = three.provider.listeners(three.state)
-    port = next(
-        each.port for each in listeners if (each.component, each.member) == ("kube-apiserver", 1)
-    )
-    three.faults.kill("kube-apiserver", 1)
+    ha_cluster.faults.kill("kube-apiserver", 1)
     try:
-        expected = (Verdict.FAILED, {f"https://127.0.0.1:{port}"})
-        assert {name: verdict(cluster) for name, cluster in logins.items()} == dict.fromkeys(
-            logins, expected
-        )
+        after = {method: check_api_servers(cluster) for method, cluster in logins.items()}
     finally:
-        three.faults.start("kube-apiserver", 1)
+        ha_cluster.faults.start("kube-apiserver", 1)
         eventually(
-            lambda: verdict(three)[0] is Verdict.PASSED,
+            lambda: check_api_servers(ha_cluster).verdict is Verdict.PASSED,
             what="all API servers are healthy",
             timeout=120,
         )
+    return SimpleNamespace(url=url, before=before, after=after)
 
 
-def test_an_ended_login_says_nothing_of_a_server(three: Cluster, tmp_path: Path) -> None:
-    """Every server refuses it, the stable address too: AVL-API-001 ends without a verdict on any of them."""
-    config = kubeconfig.load(three.state.kubeconfig).config
-    file = tmp_path / "kubeconfig"
-    file.write_text(
-        json.dumps({**config, "users": [{**config["users"][0], "user": {"token": "ended"}}]})
-    )
-    cluster = Cluster(
-        replace(three.state, kubeconfig=str(file)), three.provider, run=three.run, private=tmp_path
-    )
-    with pytest.raises(ApiError, match="401"):
-        control_plane.answers(cluster, control_plane.known(three))
+class TestApiServerHealth:
+    @pytest.mark.parametrize("method", LOGIN_METHODS)
+    def test_passes_while_all_servers_run(self, api_server_crash, method):
+        result = api_server_crash.before[method]
+
+        assert result.verdict is Verdict.PASSED
+        assert result.failed_urls == set()
+
+    @pytest.mark.parametrize("method", LOGIN_METHODS)
+    def test_finds_a_crashed_server_behind_the_load_balancer(self, api_server_crash, method):
+        result = api_server_crash.after[method]
+
+        assert result.verdict is Verdict.FAILED
+        assert result.failed_urls == {api_server_crash.url}
+
+    def test_an_invalid_token_is_an_error_instead_of_a_verdict(self, ha_cluster, tmp_path):
+        servers = control_plane.known(ha_cluster)
+        logged_out = with_credentials(ha_cluster, {"token": "expired"}, tmp_path)
+
+        with pytest.raises(ApiError, match="401"):
+            control_plane.answers(logged_out, servers)
+
+    def test_an_excluded_readiness_check_is_parsed(self, ha_cluster):
+        response = ha_cluster.client.get("/readyz", verbose="true", exclude="etcd")
+
+        health = control_plane.parse_health(response, ok=True)
+
+        assert health.excluded == ("etcd",)
+        assert not health.failed
+        assert control_plane.ESSENTIAL["/readyz"] <= set(health.said)
 
 
-def test_a_wrong_server_name_is_refused(three: Cluster) -> None:
-    """A server whose certificate does not hold the name is not talked to."""
-    endpoint = control_plane.endpoints(three)[0]
-    with pytest.raises(TransportError) as caught:
-        three.client.at(endpoint.url, server_name="elsewhere.example.com").get("/readyz")
-    assert caught.value.kind == "tls"
-
-
-def test_a_dialled_server_gets_the_identity(three: Cluster) -> None:
-    """The identity goes along, and so does an impersonation with several groups, each for itself."""
-    url = control_plane.endpoints(three)[1].url
-    direct = three.client.at(url, server_name=control_plane.SERVER_NAME)
-    assert ask_who(direct) == ask_who(three.client)
-    both = three.client.impersonate("jane", ("dev", "ops")).at(
-        url, server_name=control_plane.SERVER_NAME
-    )
-    assert ask_who(both)["username"] == "jane"
-    assert {"dev", "ops"} <= set(ask_who(both)["groups"])
-
-
-def test_a_real_server_tells_what_was_left_out(three: Cluster) -> None:
-    """The words by which a real server excludes a check are understood."""
-    text = three.client.get("/readyz", verbose="true", exclude="etcd")
-    health = control_plane.parse_health(text, ok=True)
-    assert health.excluded == ("etcd",)
-    assert not health.failed
-    assert control_plane.ESSENTIAL["/readyz"] <= set(health.said)
-
-
-def test_the_servers_clock_is_this_machines(three: Cluster) -> None:
-    """Here both are one machine; the review gives the time to the second."""
+def test_the_time_of_a_local_server_matches_the_local_clock(ha_cluster):
     before = clock.epoch()
-    assert before - 1 <= control_plane.server_time(three) <= clock.epoch()
+
+    server_time = control_plane.server_time(ha_cluster)
+
+    # The server rounds down to whole seconds.
+    assert before - 1 <= server_time <= clock.epoch()
 
 
-def test_leaders_lead_back_to_members(three: Cluster) -> None:
-    """The holder of each Lease is one of the members that run the program."""
-    for name, lease in control_plane.leader_leases(three).items():
-        assert lease is not None
-        member = three.faults.member_of(lease["spec"]["holderIdentity"])
-        assert member in three.faults.running(name)
-        assert len(three.faults.running(name)) == 3
-    assert three.faults.member_of("somebody-else_1234") is None
+class TestLeaderLeases:
+    @pytest.mark.parametrize("component", ["kube-controller-manager", "kube-scheduler"])
+    def test_the_holder_is_one_of_the_running_members(self, ha_cluster, component):
+        lease = control_plane.leader_leases(ha_cluster)[component]
+
+        leader = ha_cluster.faults.member_of(lease["spec"]["holderIdentity"])
+
+        assert leader in MEMBERS
+        assert ha_cluster.faults.running(component) == MEMBERS
+
+    def test_an_unknown_holder_is_not_a_member(self, ha_cluster):
+        assert ha_cluster.faults.member_of("somebody-else_1234") is None
 
 
-def test_a_rehearsed_eviction_evicts_no_pod(three: Cluster) -> None:
-    """Every workload is let through, and the same pods are there afterwards."""
-    found = evictable(three)
-    before = {pod["metadata"]["uid"] for pod in three.resource("v1", "Pod").list("shop")}
+def dry_run_evictions(cluster, workloads):
     judge = Judge()
-    eviction.rehearse(three, judge, found)
-    assert judge.conclude()[0] is Verdict.PASSED
-    assert {pod["metadata"]["uid"] for pod in three.resource("v1", "Pod").list("shop")} == before
+    eviction.rehearse(cluster, judge, workloads)
+    return judge
 
 
-def test_pods_that_were_replaced_since_are_rehearsed_anew(three: Cluster) -> None:
-    """An inventory from before a rollout knows none of the pods that there are."""
-    found = evictable(three)
-    found.pods = [
-        {**pod, "metadata": {**pod["metadata"], "name": f"{pod['metadata']['name']}-before"}}
-        for pod in found.pods
-    ]
-    judge = Judge()
-    eviction.rehearse(three, judge, found)
-    assert judge.conclude()[0] is Verdict.PASSED
-    assert not any("-before" in finding.seen for finding in judge.findings)
+def pod_uids(cluster):
+    return {pod["metadata"]["uid"] for pod in cluster.resource("v1", "Pod").list("shop")}
 
 
-def test_a_rehearsed_eviction_needs_no_more_than_rehearse(three: Cluster, tmp_path: Path) -> None:
-    """Below rehearse it is refused before it is sent; at rehearse it is let through."""
-    found = evictable(three)
-    for ceiling, allowed in ((Impact.OBSERVE, False), (Impact.REHEARSE, True)):
-        guarded = Cluster(
-            three.state, three.provider, run=three.run, private=tmp_path, ceiling=ceiling
-        )
-        judge = Judge()
-        if allowed:
-            eviction.rehearse(guarded, judge, found)
-            assert judge.conclude()[0] is Verdict.PASSED
-        else:
-            with pytest.raises(ImpactRefused):
-                eviction.rehearse(guarded, judge, found)
+def with_name_suffix(pod, suffix):
+    metadata = {**pod["metadata"], "name": pod["metadata"]["name"] + suffix}
+    return {**pod, "metadata": metadata}
 
 
-def test_a_broken_pod_that_its_budget_keeps_is_found(three: Cluster) -> None:
-    """With IfHealthyBudget two broken pods of three cannot be evicted (429); with AlwaysAllow they can."""
-    pods, budgets = three.resource("v1", "Pod"), three.resource("policy/v1", "PodDisruptionBudget")
-    inventory.settled(three, {"shop"})
-    names = sorted(pod["metadata"]["name"] for pod in pods.list("shop", labels="app=mailer"))[:2]
+@pytest.fixture
+def evictable_shop(ha_cluster, shop):
+    """A new PodDisruptionBudget blocks evictions until its controller has counted the pods."""
+    budgets = ha_cluster.resource("policy/v1", "PodDisruptionBudget")
+    eventually(
+        lambda: all(budget["status"].get("disruptionsAllowed") for budget in budgets.list("shop")),
+        what="every budget allows a disruption",
+        timeout=60,
+    )
+    return shop
 
-    def ready(value: str) -> None:
-        for name in names:
-            conditions = [
-                {**c, "status": value if c["type"] in {"Ready", "ContainersReady"} else c["status"]}
-                for c in pods.get(name, "shop")["status"]["conditions"]
-            ]
-            pods.patch(name, {"status": {"conditions": conditions}}, "shop", subresource="status")
 
-    def failure(policy: str) -> str:
-        budgets.patch("mailer", {"spec": {"unhealthyPodEvictionPolicy": policy}}, "shop")
-        three.snapshot.forget()
-        found = inventory.read(three, {"shop"})
-        found.workloads = [w for w in found.workloads if w.name == "mailer"]
-        judge = Judge()
-        eviction.rehearse(three, judge, found)
-        (failed,) = (finding for finding in judge.findings if finding.verdict is Verdict.FAILED)
-        return failed.seen
+class TestDryRunEviction:
+    def test_passes_without_evicting_a_pod(self, ha_cluster, evictable_shop):
+        before = pod_uids(ha_cluster)
 
-    ready("False")
+        judge = dry_run_evictions(ha_cluster, evictable_shop)
+
+        assert judge.conclude()[0] is Verdict.PASSED
+        assert pod_uids(ha_cluster) == before
+
+    def test_uses_the_new_pods_after_a_rollout(self, ha_cluster, evictable_shop):
+        evictable_shop.pods = [with_name_suffix(pod, "-before") for pod in evictable_shop.pods]
+
+        judge = dry_run_evictions(ha_cluster, evictable_shop)
+
+        assert judge.conclude()[0] is Verdict.PASSED
+        assert not any("-before" in finding.seen for finding in judge.findings)
+
+    def test_is_refused_at_the_ceiling_observe(self, ha_cluster, evictable_shop, tmp_path):
+        read_only = with_ceiling(ha_cluster, Impact.OBSERVE, tmp_path)
+
+        with pytest.raises(ImpactRefused):
+            dry_run_evictions(read_only, evictable_shop)
+
+    def test_is_allowed_at_the_ceiling_rehearse(self, ha_cluster, evictable_shop, tmp_path):
+        dry_run_only = with_ceiling(ha_cluster, Impact.REHEARSE, tmp_path)
+
+        judge = dry_run_evictions(dry_run_only, evictable_shop)
+
+        assert judge.conclude()[0] is Verdict.PASSED
+
+
+def set_readiness(cluster, pod_names, status):
+    pods = cluster.resource("v1", "Pod")
+    for name in pod_names:
+        conditions = pods.get(name, "shop")["status"]["conditions"]
+        for condition in conditions:
+            if condition["type"] in {"Ready", "ContainersReady"}:
+                condition["status"] = status
+        pods.patch(name, {"status": {"conditions": conditions}}, "shop", subresource="status")
+
+
+def set_mailer_eviction_policy(cluster, policy):
+    budgets = cluster.resource("policy/v1", "PodDisruptionBudget")
+    budgets.patch("mailer", {"spec": {"unhealthyPodEvictionPolicy": policy}}, "shop")
+
+
+def read_mailer(cluster):
+    cluster.snapshot.forget()
+    shop = inventory.read(cluster, {"shop"})
+    shop.workloads = [workload for workload in shop.workloads if workload.name == "mailer"]
+    return shop
+
+
+@pytest.fixture(scope="class")
+def two_of_three_mailers_unready(ha_cluster):
+    inventory.settled(ha_cluster, {"shop"})
+    budgets = ha_cluster.resource("policy/v1", "PodDisruptionBudget")
+    pods = ha_cluster.resource("v1", "Pod").list("shop", labels="app=mailer")
+    unready = sorted(names(pods))[:2]
+
+    set_readiness(ha_cluster, unready, "False")
     try:
         eventually(
             lambda: budgets.get("mailer", "shop")["status"]["currentHealthy"] == 1,
-            what="the budget counts",
+            what="the budget counts one healthy pod",
             timeout=60,
         )
-        assert "its budget still protects it" in failure("IfHealthyBudget")
-        # The third is healthy, and must stay.
-        assert "its budget still protects it" not in failure("AlwaysAllow")
+        yield
     finally:
-        ready("True")
+        set_readiness(ha_cluster, unready, "True")
 
 
-def test_young_workloads_are_waited_for(three: Cluster) -> None:
-    """What was applied a moment ago is judged with its pods, not without."""
-    found = inventory.settled(three, {"shop"})
-    assert {str(w) for w in found.scalable} == {
+@pytest.mark.usefixtures("two_of_three_mailers_unready")
+class TestUnhealthyPodEvictionPolicy:
+    def test_if_healthy_budget_protects_an_unready_pod(self, ha_cluster):
+        set_mailer_eviction_policy(ha_cluster, "IfHealthyBudget")
+
+        judge = dry_run_evictions(ha_cluster, read_mailer(ha_cluster))
+
+        (finding,) = failed_findings(judge)
+        assert finding.code == "blocks-eviction"
+        assert "its budget still protects it" in finding.seen
+
+    def test_always_allow_protects_only_the_ready_pod(self, ha_cluster):
+        set_mailer_eviction_policy(ha_cluster, "AlwaysAllow")
+
+        judge = dry_run_evictions(ha_cluster, read_mailer(ha_cluster))
+
+        (finding,) = failed_findings(judge)
+        assert finding.code == "blocks-eviction"
+        assert "its budget still protects it" not in finding.seen
+
+
+def test_a_settled_inventory_has_every_workload_with_its_scheduled_pods(shop):
+    assert {str(workload) for workload in shop.scalable} == {
         "Deployment shop/web",
         "Deployment shop/mailer",
         "StatefulSet shop/sessions",
     }
-    assert [s.seen for s in spread.placement(found) if not s.ok] == []
+    assert [finding for finding in spread.placement(shop) if not finding.ok] == []
 
 
-def test_pods_leave_a_lost_node_as_the_option_says(three: Cluster) -> None:
-    """Pods without tolerations of their own get the cluster's, which the option ``toleration`` sets."""
-    pods = three.resource("v1", "Pod").list("shop")
-    assert {transition.toleration(pod) for pod in pods} == {float(TOLERATION)}
+def test_pods_get_the_default_toleration_of_the_cluster(ha_cluster):
+    pods = ha_cluster.resource("v1", "Pod").list("shop")
+
+    assert {transition.toleration(pod) for pod in pods} == {TOLERATION_SECONDS}
 
 
-@pytest.mark.parametrize(("allowed", "verdict"), [(120.0, Verdict.PASSED), (2.0, Verdict.FAILED)])
-def test_a_lost_node_is_held_to_its_goal(three: Cluster, allowed: float, verdict: Verdict) -> None:
-    """Each workload's pods are replaced, and the time without them is judged and drawn; the node is there again."""
-    space, judge, found = (
-        three.create_namespace("loss"),
-        Judge(),
-        inventory.settled(three, {"shop"}),
-    )
-    place = failure_domains.choose(found)
-    losing.lose(three, judge, space, found, place, allowed)
-    three.delete_namespace(space, wait=False)
-    assert judge.conclude()[0] is verdict, judge.findings
-    # A StatefulSet whose pod stands there keeps its name, and has a rule of its own.
-    rows = {
-        s: line["objective"][0]
-        for line in judge.timelines
-        if (s := line["subject"]).startswith("Deployment")
+@pytest.fixture(
+    scope="class",
+    params=[
+        pytest.param((120.0, Verdict.PASSED), id="objective met"),
+        pytest.param((2.0, Verdict.FAILED), id="objective missed"),
+    ],
+)
+def node_loss(request, ha_cluster):
+    """Stops a node, with a limit in seconds for the replacement of its pods."""
+    limit, expected = request.param
+    shop = inventory.settled(ha_cluster, {"shop"})
+    node = failure_domains.choose(shop)
+
+    judge = Judge()
+    with temporary_namespace(ha_cluster) as namespace:
+        pod_rescheduling.lose(ha_cluster, judge, namespace, shop, node, limit)
+    return SimpleNamespace(judge=judge, node_name=node.name, limit=limit, expected=expected)
+
+
+def deployment_objectives(judge):
+    """Omits StatefulSets, whose pods keep their names and are judged by another rule."""
+    return {
+        timeline["subject"]: timeline["objective"][0]
+        for timeline in judge.timelines
+        if timeline["subject"].startswith("Deployment")
     }
-    assert (
-        {"Deployment shop/web"} <= rows.keys() <= {"Deployment shop/web", "Deployment shop/mailer"}
-    )
-    assert {(row["figure"], row["limit"], row["verdict"]) for row in rows.values()} == {
-        ("replaced", allowed, str(verdict))
-    }
-    assert place.name in {n["metadata"]["name"] for n in inventory.settled(three, {"shop"}).nodes}
 
 
-def test_nothing_is_lost_beside_another_experiment(three: Cluster) -> None:
-    """While somebody else has the cluster neither a node nor a leader is taken away."""
-    space, judge, found = (
-        three.create_namespace("loss"),
-        Judge(),
-        inventory.settled(three, {"shop"}),
-    )
-    leaders = leader_election.candidates(three, judge, 30.0)
-    with ClusterLock(three, "another", 60.0):
-        with pytest.raises(Locked, match="another"):
-            losing.lose(three, judge, space, found, failure_domains.choose(found), 120.0)
-        with pytest.raises(Locked, match="another"):
-            leader_election.kill_leaders(three, judge, space, leaders)
-    three.delete_namespace(space, wait=False)
-    assert [three.faults.running(one.name) for one in leaders] == [(0, 1, 2), (0, 1, 2)]
+class TestNodeLoss:
+    def test_the_verdict_depends_on_the_objective(self, node_loss):
+        assert node_loss.judge.conclude()[0] is node_loss.expected, node_loss.judge.findings
+
+    def test_each_affected_deployment_has_a_timeline(self, node_loss):
+        deployments = set(deployment_objectives(node_loss.judge))
+
+        # The mailer does not always have a pod on the node.
+        assert deployments - {"Deployment shop/mailer"} == {"Deployment shop/web"}
+
+    def test_each_timeline_shows_the_objective_and_its_verdict(self, node_loss):
+        objectives = deployment_objectives(node_loss.judge).values()
+
+        assert {objective["figure"] for objective in objectives} == {"replaced"}
+        assert {objective["limit"] for objective in objectives} == {node_loss.limit}
+        assert {objective["verdict"] for objective in objectives} == {str(node_loss.expected)}
+
+    def test_the_node_is_back_afterwards(self, node_loss, shop):
+        assert node_loss.node_name in names(shop.nodes)
 
 
-def test_the_canary_passes_the_strictest_pod_security(three: Cluster) -> None:
-    """An experiment works in a namespace that enforces `restricted`."""
-    namespace = three.create_namespace(labels={"pod-security.kubernetes.io/enforce": "restricted"})
-    try:
-        assert canary.placed(three, namespace, "canary", near="node-1") == "node-1"
-    finally:
-        three.delete_namespace(namespace, wait=False)
+class TestWhileAnotherExperimentHoldsTheLock:
+    def test_no_node_is_stopped(self, ha_cluster, shop):
+        node = failure_domains.choose(shop)
+
+        with temporary_namespace(ha_cluster) as namespace, ClusterLock(ha_cluster, "another", 60.0):
+            with pytest.raises(Locked, match="another"):
+                pod_rescheduling.lose(ha_cluster, Judge(), namespace, shop, node, 120.0)
+
+    def test_no_leader_is_killed(self, ha_cluster):
+        judge = Judge()
+        leaders = leader_election.candidates(ha_cluster, judge, 30.0)
+
+        with temporary_namespace(ha_cluster) as namespace, ClusterLock(ha_cluster, "another", 60.0):
+            with pytest.raises(Locked, match="another"):
+                leader_election.kill_leaders(ha_cluster, judge, namespace, leaders)
+
+        assert [ha_cluster.faults.running(leader.name) for leader in leaders] == [MEMBERS, MEMBERS]
 
 
-def test_reads_and_writes_are_probed_through_the_loss_of_a_member(three: Cluster) -> None:
-    """While one API server is frozen, a probe of that one sees it down and back again, and writes by the cluster's
-    address are read back whenever they succeed; their namespace goes with their probe."""
-    frozen = apiread(
-        three, url=control_plane.endpoints(three)[1].url, server_name=control_plane.SERVER_NAME
-    )
+def test_the_canary_pod_meets_the_restricted_pod_security_standard(ha_cluster):
+    labels = {"pod-security.kubernetes.io/enforce": "restricted"}
+
+    with temporary_namespace(ha_cluster, labels=labels) as namespace:
+        node_name = canary.placed(ha_cluster, namespace, "canary", near="node-1")
+
+    assert node_name == "node-1"
+
+
+@pytest.fixture(scope="module")
+def freeze(ha_cluster):
+    """Freezes one API server while a probe reads from it and another writes through the load balancer."""
+    url = control_plane.endpoints(ha_cluster)[1].url
+    direct_read = apiread(ha_cluster, url=url, server_name=control_plane.SERVER_NAME)
+
     with (
-        availability(apiwrite(three), rate=5, timeout=5.0) as write,
-        availability(frozen, rate=5) as read,
+        availability(apiwrite(ha_cluster), rate=5, timeout=5.0) as writes,
+        availability(direct_read, rate=5) as reads,
     ):
-        namespaces = [n["metadata"]["name"] for n in three.resource("v1", "Namespace").list()]
-        (own,) = [name for name in namespaces if name.startswith("k8sha-probe")]
-        with read.fault("kube-apiserver 1 stands still") as mark:
-            three.faults.freeze("kube-apiserver", 1)
-            mark.injected()
-            eventually(lambda: read.outage().failed > 3, timeout=60)
-            three.faults.thaw("kube-apiserver", 1)
-        read.await_recovery()
-        read.halt()  # a request that a busy machine delays after this is not part of the fault
-        write.await_recovery()
-    assert read.outage().outcomes[Outcome.TIMEOUT] > 3
-    recovery = read.outage().recovery
-    assert recovery
-    assert recovery.bounded
-    assert write.outage().outcomes[Outcome.OK] > 5
-    assert write.outage().outcomes[Outcome.WRONG] == 0
-    eventually(lambda: three.resource("v1", "Namespace").find(own) is None, timeout=60)
+        namespaces = names(ha_cluster.resource("v1", "Namespace").list())
+        with reads.fault("kube-apiserver 1 is frozen") as fault:
+            ha_cluster.faults.freeze("kube-apiserver", 1)
+            fault.injected()
+            eventually(lambda: reads.outage().failed > 3, timeout=60)
+            ha_cluster.faults.thaw("kube-apiserver", 1)
+
+        reads.await_recovery()
+        reads.halt()  # A request that a busy machine delays after this is not part of the fault.
+        writes.await_recovery()
+
+    return SimpleNamespace(reads=reads.outage(), writes=writes.outage(), namespaces=namespaces)
 
 
-def test_a_probe_that_writes_needs_the_right(three: Cluster, tmp_path: Path) -> None:
-    """Below *exercise* nothing is written, not even by a probe; a rate that is a load of its own is refused."""
-    below = Cluster(
-        three.state, three.provider, run=three.run, private=tmp_path, ceiling=Impact.OBSERVE
-    )
-    with pytest.raises(NotEvaluated):
-        apiwrite(below)
-    with pytest.raises(UsageError, match="fewer requests"):
-        with availability(apiread(below), rate=500):
-            pytest.fail("the block must not begin")
-    with availability(apiread(below), rate=20) as probe:
-        pass
-    assert not probe.outage().failed
+class TestProbesOfAFrozenApiServer:
+    def test_direct_reads_time_out(self, freeze):
+        assert freeze.reads.outcomes[Outcome.TIMEOUT] > 3
+
+    def test_the_recovery_time_is_measured(self, freeze):
+        assert freeze.reads.recovery
+        assert freeze.reads.recovery.bounded
+
+    def test_each_successful_write_is_read_back(self, freeze):
+        assert freeze.writes.outcomes[Outcome.OK] > 5
+        assert freeze.writes.outcomes[Outcome.WRONG] == 0
+
+    def test_the_write_probe_deletes_its_namespace(self, ha_cluster, freeze):
+        (probe_namespace,) = [name for name in freeze.namespaces if name.startswith("k8sha-probe")]
+        namespaces = ha_cluster.resource("v1", "Namespace")
+
+        eventually(lambda: namespaces.find(probe_namespace) is None, timeout=60)
+
+
+class TestProbesOfAReadOnlyCluster:
+    @pytest.fixture
+    def read_only(self, ha_cluster, tmp_path):
+        return with_ceiling(ha_cluster, Impact.OBSERVE, tmp_path)
+
+    def test_a_write_probe_is_not_evaluated(self, read_only):
+        with pytest.raises(NotEvaluated):
+            apiwrite(read_only)
+
+    def test_a_high_request_rate_is_refused(self, read_only):
+        with pytest.raises(UsageError, match="fewer requests"):
+            with availability(apiread(read_only), rate=500):
+                pytest.fail("the block must not begin")
+
+    def test_reads_at_a_moderate_rate_succeed(self, read_only):
+        with availability(apiread(read_only), rate=20) as probe:
+            pass
+
+        assert not probe.outage().failed
