@@ -25,7 +25,7 @@ from tests.integration.rules.helpers.control_plane import ControlPlane
 COMPARED = pytest.StashKey[tuple[str, dict[str, int]]]()
 CONTROLLERS = (
     "deployment,statefulset,disruption,resourcequota,horizontalpodautoscaling,"
-    "serviceaccount,root-ca-cert-publisher,clusterrole-aggregation"
+    "endpointslice,serviceaccount,root-ca-cert-publisher,clusterrole-aggregation"
 )
 
 

@@ -218,7 +218,7 @@ def _shutdown_delay(container: Object) -> float:
     return max(defaults, default=0)
 
 
-def _durations(pattern: re.Pattern[str], command: list[object]) -> list[float]:
+def _durations(pattern: re.Pattern[str], command: list[str]) -> list[float]:
     """Returns the seconds of each match in a command. The pattern's groups are a number and its unit."""
     seconds = []
     for number, unit in pattern.findall(" ".join(map(str, command))):

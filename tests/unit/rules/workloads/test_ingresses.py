@@ -10,6 +10,7 @@ import pytest
 from ci.generators import systems
 from pytest_k8sha.core.errors import ApiError, NotEvaluated
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.default_classes import DEFAULT_INGRESS_CLASS
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.workloads.networking import ingresses
 from pytest_k8sha.rules.workloads.networking.ingresses import Controllers
@@ -32,7 +33,7 @@ def ingress(of: str = "", **notes: str) -> dict[str, Any]:
 
 def test_the_class_of_an_ingress() -> None:
     """The field, the old annotation, the default class; one that is named and not there is none."""
-    kinds = {"a": kind("a"), "b": kind("b", **{ingresses.DEFAULT: "true"})}
+    kinds = {"a": kind("a"), "b": kind("b", **{DEFAULT_INGRESS_CLASS: "true"})}
     for one, name in (
         (ingress("a"), "a"),
         (ingress(**{ingresses.CLASS: "a"}), "a"),

@@ -1,0 +1,44 @@
+"""The parts of an image name."""
+
+import pytest
+
+from pytest_k8sha.core.kubernetes.image_names import full_name, program_of, split_image
+
+
+@pytest.mark.parametrize(
+    ("image", "parts", "is_latest"),
+    [
+        ("nginx", ("nginx", "", ""), True),
+        ("nginx:latest", ("nginx", "latest", ""), True),
+        ("registry:5000/nginx", ("registry:5000/nginx", "", ""), True),
+        ("registry:5000/nginx:1", ("registry:5000/nginx", "1", ""), False),
+        ("nginx@sha256:ab", ("nginx", "", "sha256:ab"), False),
+        ("nginx:latest@sha256:ab", ("nginx", "latest", "sha256:ab"), False),
+    ],
+)
+def test_the_parts_of_an_image(image: str, parts: tuple[str, ...], is_latest: bool) -> None:
+    """The port of a registry is no tag, and a digest pins any tag."""
+    assert split_image(image) == parts
+    assert split_image(image).is_latest is is_latest
+
+
+@pytest.mark.parametrize(
+    ("image", "expected"),
+    [
+        ("redis", "docker.io/library/redis:latest"),
+        ("docker.io/redis:7", "docker.io/library/redis:7"),
+        ("index.docker.io/redis:7", "docker.io/library/redis:7"),
+        ("shop/web:1@sha256:ab", "docker.io/shop/web@sha256:ab"),
+        ("localhost/web:1", "localhost/web:1"),
+        ("Registry/web:1", "Registry/web:1"),
+    ],
+)
+def test_the_full_name_of_an_image(image: str, expected: str) -> None:
+    """Only Docker Hub has library/, whether or not the name has its host."""
+    assert full_name(image) == expected
+
+
+@pytest.mark.parametrize(("image", "program"), [("mirror:5000/hub/redis:7", "redis"), (None, "")])
+def test_the_program_is_the_last_part_of_the_path(image: str | None, program: str) -> None:
+    """A template can leave the image to an injector."""
+    assert program_of({"image": image}) == program
