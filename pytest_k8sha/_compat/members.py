@@ -152,12 +152,16 @@ def restore(module: ModuleType, name: str) -> None:
     for path, current in FIELDS.get(name, {}).items():
         _restore_field(module, path, current)
 
+    renames_by_path: dict[str, dict[str, str]] = {}
     for entry in PARAMETERS.get(name, "").split():
         paths, _, pairs = entry.removesuffix(")").partition("(")
         renames = dict(pair.split("=") for pair in pairs.split(","))
         for path in paths.split(","):
-            owner, member = _owner(module, path)
-            _accept_earlier_parameters(owner, member, path, renames)
+            renames_by_path.setdefault(path, {}).update(renames)
+
+    for path, renames in renames_by_path.items():
+        owner, member = _owner(module, path)
+        _accept_earlier_parameters(owner, member, path, renames)
 
     if name == "rules.judge":
         module.Judge.__init_subclass__ = classmethod(_keep_judge_overrides)
@@ -311,6 +315,7 @@ def _accept_earlier_parameters(owner: Any, member: str, path: str, renames: dict
 
     @wraps(function)
     def call(*args: Any, **kwargs: Any) -> Any:
+        __tracebackhide__ = True
         renamed = {}
         for earlier, new in renames.items():
             if earlier in kwargs:

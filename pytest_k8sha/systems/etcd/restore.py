@@ -36,7 +36,7 @@ from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
 from pytest_k8sha.faults.probes.data_loss.stores import ConfigMapStore
 from pytest_k8sha.faults.probes.data_loss.writer import LedgerWriter
 from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.faults.probes.sample import WriteOutcome as Sent
+from pytest_k8sha.faults.probes.sample import Outcome as Sent
 from pytest_k8sha.systems.etcd import (
     content,
     foreign_snapshot,
