@@ -21,7 +21,7 @@ from pytest_k8sha.faults.chaos.spec import experiment_spec
 from pytest_k8sha.faults.probes.steady_query import SteadyQuery
 from tests.beside import served
 from tests.drill_files import drill_file
-from tests.unit.faults.chaos.test_experiment import experiment
+from tests.unit.faults.chaos.test_experiment import RecordingEngine, make_experiment
 
 
 @dataclass
@@ -135,7 +135,8 @@ def test_an_experiment_needs_the_query_before_and_after_the_fault(
     metrics: Metrics, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("pytest_k8sha.faults.chaos.experiment.SETTLE", 0.3)
-    engine, live = experiment()
+    engine = RecordingEngine()
+    live = make_experiment(engine)
     spec = {
         "members": {"component": "etcd"},
         "recoverWithin": "300ms",

@@ -1,9 +1,8 @@
-"""When a fault is made at all: not on a service that is ill already, and not when the user has declined."""
+"""The abort condition and a manual abort prevent a fault, or end it."""
 
 from __future__ import annotations
 
 from types import SimpleNamespace
-from typing import Any
 
 import pytest
 
@@ -13,85 +12,104 @@ from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Target
 from pytest_k8sha.faults.chaos.experiment import Aborted, Experiment
 from pytest_k8sha.faults.chaos.spec import experiment_spec
 
-STOP = experiment_spec("stop", "stop", members={"component": "etcd"})
+STOP_ETCD = experiment_spec("stop", "stop", members={"component": "etcd"})
+NO_ERRORS = Observation(holds=False, seen="error_rate 0 %")
+ABORT_REQUESTED = Observation(holds=True, seen="the user aborted")
+ABORT_NOT_REQUESTED = Observation(holds=False, seen="")
+
+unsafe_observations = pytest.mark.parametrize(
+    "unsafe",
+    [Observation(holds=True, seen="error_rate 90 %"), Observation(holds=None, seen="no requests")],
+    ids=["high error rate", "no data"],
+)
 
 
-class Noted:
-    """An engine whose fault is felt at once; it notes what it was told to do."""
+class RecordingEngine:
+    """An engine whose fault takes effect at once."""
 
-    name = "noted"
+    name = "recording"
 
-    def __init__(self) -> None:
-        self.calls: list[str] = []
+    def __init__(self):
+        self.calls = []
 
-    def resolve(self, _: Any) -> Candidates:
+    def resolve(self, _):
         return Candidates((Target("member", "0"),), 3, "members")
 
-    def risks(self, *_: Any) -> dict[str, list[str]]:
+    def risks(self, *_):
         return {}
 
-    def steady(self, _: Any) -> Observation:
-        return Observation(holds=True, seen="all is well")
+    def steady(self, _):
+        return Observation(holds=True, seen="all members are healthy")
 
-    def inject(self, _: Any) -> None:
+    def inject(self, _):
         self.calls.append("inject")
 
-    def observe(self, _: Any) -> Observation:
-        return Observation(holds=True, seen="it is felt")
+    def observe(self, _):
+        return Observation(holds=True, seen="the member is stopped")
 
-    def lasts(self, _: Any) -> bool:
+    def lasts(self, _):
         return True
 
-    def recover(self, _: Any) -> None:
+    def recover(self, _):
         self.calls.append("recover")
 
 
-def experiment(**more: Any) -> tuple[Noted, Experiment]:
-    """One whose cluster is asked for nothing, and whose lock is held by another run."""
-    engine, none = Noted(), Any
-    cluster: Any = SimpleNamespace(
-        name="c", ceiling=Impact.DISRUPT, state=SimpleNamespace(made=True)
-    )
-    return engine, Experiment(cluster, STOP, engine, within=none, **more)  # type: ignore[arg-type]
+def make_experiment(engine, **options):
+    cluster = SimpleNamespace(name="c", ceiling=Impact.DISRUPT, state=SimpleNamespace(made=True))
+    # With `within`, the caller holds the cluster's lock, so the experiment sends no request.
+    return Experiment(cluster, STOP_ETCD, engine, within=object(), **options)
 
 
-@pytest.mark.usefixtures("fake_clock")
-@pytest.mark.parametrize("holds", [True, None], ids=["ill", "no data"])
-def test_what_would_be_ended_at_once_is_not_begun(
-    monkeypatch: pytest.MonkeyPatch, holds: bool | None
-) -> None:
-    """A service at 90 % errors gets no fault on top of them, and one without a request yet is waited for."""
-    looks = [Observation(holds, "error_rate 90 %"), Observation(holds=False, seen="error_rate 0 %")]
-    engine, live = experiment(abort=lambda: looks[0] if len(looks) == 1 else looks.pop(0))
-    live.run()
+@unsafe_observations
+def test_the_fault_is_injected_once_the_abort_condition_clears(fake_clock, unsafe):
+    engine = RecordingEngine()
+    observations = iter([unsafe])
+    experiment = make_experiment(engine, abort=lambda: next(observations, NO_ERRORS))
+
+    experiment.run()
+
     assert engine.calls == ["inject", "recover"]
+
+
+@unsafe_observations
+def test_no_fault_is_injected_if_the_abort_condition_never_clears(fake_clock, monkeypatch, unsafe):
     monkeypatch.setattr("pytest_k8sha.faults.chaos.experiment.SETTLE", 0.2)
-    engine, live = experiment(abort=lambda: Observation(holds, "error_rate 90 %"))
+    engine = RecordingEngine()
+    experiment = make_experiment(engine, abort=lambda: unsafe)
+
     with pytest.raises(
-        Inconclusive, match=r"steady state before the fault was not measured.*error_rate 90 %"
+        Inconclusive, match=f"steady state before the fault was not measured.*{unsafe.seen}"
     ):
-        live.run()
+        experiment.run()
+
     assert engine.calls == []
 
 
-def test_a_manual_abort_that_returns_nothing_does_not_abort() -> None:
-    engine, live = experiment(manual_abort=lambda: None)
-    live.run()
+def test_a_manual_abort_that_returns_nothing_does_not_abort():
+    engine = RecordingEngine()
+
+    make_experiment(engine, manual_abort=lambda: None).run()
+
     assert engine.calls == ["inject", "recover"]
 
 
-def test_a_hand_ends_it_at_any_time() -> None:
-    """Before the fault nothing is made, and nothing is waited for; later the fault is taken back."""
-    pressed = Observation(holds=True, seen="it was asked for by hand")
-    engine, live = experiment(manual_abort=lambda: pressed)
-    with pytest.raises(
-        Aborted, match="stop was aborted before its injection: it was asked for by hand"
-    ):
-        live.run()
+def test_a_manual_abort_before_the_injection_prevents_the_fault():
+    engine = RecordingEngine()
+    experiment = make_experiment(engine, manual_abort=lambda: ABORT_REQUESTED)
+
+    with pytest.raises(Aborted, match="stop was aborted before its injection: the user aborted"):
+        experiment.run()
+
     assert engine.calls == []
-    engine, later = experiment(
-        manual_abort=lambda: pressed if engine.calls else Observation(holds=False, seen="")
-    )
-    with pytest.raises(Aborted, match="s after its injection began: it was asked for by hand"):
-        later.run()
+
+
+def test_a_manual_abort_after_the_injection_undoes_the_fault():
+    engine = RecordingEngine()
+
+    def abort_after_injection():
+        return ABORT_REQUESTED if engine.calls else ABORT_NOT_REQUESTED
+
+    with pytest.raises(Aborted, match="s after its injection began: the user aborted"):
+        make_experiment(engine, manual_abort=abort_after_injection).run()
+
     assert engine.calls == ["inject", "recover"]

@@ -1,9 +1,6 @@
-"""Trials without a cluster: what is asked, what is demanded, what a film of looks says."""
+"""Traffic trials without a cluster: probe targets, thresholds, and the recorded states of the cluster."""
 
 from __future__ import annotations
-
-import threading
-from typing import Any
 
 import pytest
 from hypothesis import given
@@ -22,10 +19,13 @@ from pytest_k8sha.faults.probes.cluster_health.state_recorder import (
     serving,
     trouble,
 )
-from pytest_k8sha.faults.probes.measurement import MIN_RECOVERY_WAIT as BESIDE
-from pytest_k8sha.faults.probes.node_ports import EXCLUDE_FROM_LOAD_BALANCERS as NO_ENTRANCE
-from pytest_k8sha.faults.probes.node_ports import TOPOLOGY_MODE as NEARBY
-from pytest_k8sha.faults.probes.node_ports import entrance, node_port_service
+from pytest_k8sha.faults.probes.measurement import MIN_RECOVERY_WAIT
+from pytest_k8sha.faults.probes.node_ports import (
+    EXCLUDE_FROM_LOAD_BALANCERS,
+    TOPOLOGY_MODE,
+    entrance,
+    node_port_service,
+)
 from pytest_k8sha.faults.probes.outage import Fault, Outage
 from pytest_k8sha.faults.probes.sample import Outcome, Sample
 from pytest_k8sha.faults.probes.traffic import Traffic, fitting, leads_to_all, target
@@ -37,477 +37,538 @@ from pytest_k8sha.rules.workloads.networking.service_frontends import DEFAULT_RA
 from pytest_k8sha.suites.availability.disruptions import rolling_update, rollouts
 from tests.beside import meanwhile
 
-
-def deployment(probe: dict[str, Any] | None = None) -> Workload:
-    container: dict[str, Any] = {"name": "web", "ports": [{"name": "http", "containerPort": 8080}]}
-    if probe:
-        container["readinessProbe"] = {"httpGet": probe}
-    labels = {"app": "web"}
-    spec = {
-        "replicas": 2,
-        "selector": {"matchLabels": labels},
-        "template": {"metadata": {"labels": labels}, "spec": {"containers": [container]}},
-    }
-    meta = {"name": "web", "namespace": "shop", "uid": "w"}
-    return Workload({"kind": "Deployment", "metadata": meta, "spec": spec})
+LABELS = {"app": "web"}
 
 
-def service(notes: dict[str, str] | None = None, **spec: Any) -> dict[str, Any]:
+def deployment(readiness_probe=None):
+    container = {"name": "web", "ports": [{"name": "http", "containerPort": 8080}]}
+    if readiness_probe:
+        container["readinessProbe"] = {"httpGet": readiness_probe}
+
+    template = {"metadata": {"labels": LABELS}, "spec": {"containers": [container]}}
+    spec = {"replicas": 2, "selector": {"matchLabels": LABELS}, "template": template}
+    metadata = {"name": "web", "namespace": "shop", "uid": "w"}
+    return Workload({"kind": "Deployment", "metadata": metadata, "spec": spec})
+
+
+def service(annotations=None, **spec):
+    metadata = {"name": "web", "namespace": "shop", "annotations": annotations or {}}
+    ports = [{"port": 80, "targetPort": "http"}]
     return {
-        "metadata": {"name": "web", "namespace": "shop", "annotations": notes or {}},
-        "spec": {
-            "clusterIP": "10.96.0.7",
-            "selector": {"app": "web"},
-            "ports": [{"port": 80, "targetPort": "http"}],
+        "metadata": metadata,
+        "spec": {"clusterIP": "10.96.0.7", "selector": LABELS, "ports": ports, **spec},
+    }
+
+
+def frontends_of(manifest, readiness_probe=None):
+    inventory = Inventory(workloads=[deployment(readiness_probe)], services=[manifest])
+    return service_frontends.fronts(inventory)
+
+
+def make_traffic(frontends=(), objective="", within=60.0):
+    threshold = TrialThreshold(objective, within, "given by the user")
+    return Traffic(Cluster.__new__(Cluster), list(frontends), threshold)
+
+
+def samples(count, refused=()):
+    """Returns 20 samples a second; ``refused`` has the numbers of those that fail."""
+    result = []
+    for number in range(count):
+        sent = number / 20
+        outcome = Outcome.REFUSED if number in refused else Outcome.OK
+        result.append(Sample(number, sent, sent, sent + 0.01, outcome))
+    return result
+
+
+class TestProbeTarget:
+    def test_uses_the_path_of_the_readiness_probe(self):
+        (frontend,) = frontends_of(service(), {"path": "/readyz", "port": "http"})
+
+        assert frontend.url == "http://10.96.0.7:80/readyz"
+
+    def test_uses_tcp_if_the_readiness_probe_has_another_port(self):
+        (frontend,) = frontends_of(service(), {"path": "/readyz", "port": 9000})
+
+        assert frontend.url == "tcp://10.96.0.7:80"
+        assert frontend.scheme == "tcp"
+
+    def test_supports_https_on_ipv6(self):
+        (frontend,) = frontends_of(service(clusterIP="fd00::7"), {"port": 8080, "scheme": "HTTPS"})
+
+        assert frontend.url == "https://[fd00::7]:80/"
+
+    def test_a_headless_service_is_not_probed(self):
+        assert frontends_of(service(clusterIP="None")) == []
+
+    def test_a_service_of_other_pods_is_not_probed(self):
+        assert frontends_of(service(selector={"app": "other"})) == []
+
+    def test_annotations_override_the_defaults(self):
+        annotations = {
+            service_frontends.PATH: "/cart",
+            service_frontends.RATE: "5",
+            service_frontends.TIMEOUT: "10",
         }
-        | spec,
-    }
+
+        (frontend,) = frontends_of(service(annotations))
+
+        assert frontend.url == "http://10.96.0.7:80/cart"
+        assert frontend.rate == 5.0
+        assert frontend.timeout == 10.0
+
+    def test_invalid_annotations_are_ignored(self):
+        annotations = {service_frontends.RATE: "often", service_frontends.TIMEOUT: "-1"}
+
+        (frontend,) = frontends_of(service(annotations))
+
+        assert frontend.rate == DEFAULT_RATE
+        assert frontend.timeout == service_frontends.DEFAULT_TIMEOUT
 
 
-def front(workload: Workload, one: dict[str, Any]) -> list[ServiceFrontend]:
-    return service_frontends.fronts(Inventory(workloads=[workload], services=[one]))
+class TestThresholds:
+    def test_each_override_applies_to_its_trial(self):
+        thresholds = traffic_thresholds.read(["kubelet: error_rate <= 0.1%", "drain within 5min"])
 
+        assert thresholds["kubelet"].objective_text == "error_rate <= 0.1%"
+        assert thresholds["drain"].within == 300
+        assert thresholds["drain"].source == "given by the user"
 
-def test_a_front_is_asked_as_its_pods_ask_to_be_asked() -> None:
-    """The path of the readiness probe, where that probe asks the port that the Service leads to; else a connection."""
-    (one,) = front(deployment({"path": "/readyz", "port": "http"}), service())
-    assert one.url == "http://10.96.0.7:80/readyz"
-    (one,) = front(deployment({"path": "/readyz", "port": 9000}), service())
-    assert (one.url, one.scheme) == ("tcp://10.96.0.7:80", "tcp")
-    (one,) = front(deployment({"port": 8080, "scheme": "HTTPS"}), service(clusterIP="fd00::7"))
-    assert one.url == "https://[fd00::7]:80/"
-    assert front(deployment(), service(clusterIP="None")) == []
-    assert front(deployment(), service(selector={"app": "other"})) == []
-
-
-def test_annotations_say_otherwise() -> None:
-    """A path makes it HTTP; what cannot be meant counts as not given."""
-    notes = {
-        service_frontends.PATH: "/cart",
-        service_frontends.RATE: "5",
-        service_frontends.TIMEOUT: "10",
-    }
-    (one,) = front(deployment(), service(notes))
-    assert (one.url, one.rate, one.timeout) == ("http://10.96.0.7:80/cart", 5.0, 10.0)
-    (one,) = front(
-        deployment(), service({service_frontends.RATE: "often", service_frontends.TIMEOUT: "-1"})
+    @pytest.mark.parametrize(
+        ("override", "hint"),
+        [
+            ("drains: error_rate <= 1%", "did you mean 'drain'"),
+            ("drain: error_rate <= 1", "no unit"),
+            ("drain within 300", "with a unit"),
+            ("drain within 0s", "with a unit"),
+            ("drain", "the form TRIAL"),
+        ],
     )
-    assert (one.rate, one.timeout) == (DEFAULT_RATE, service_frontends.DEFAULT_TIMEOUT)
+    def test_an_invalid_override_is_rejected(self, override, hint):
+        with pytest.raises(UsageError, match=hint):
+            traffic_thresholds.read([override])
 
+    @pytest.mark.parametrize(
+        "overrides",
+        [
+            ["drain within 5min", "drain: longest <= 1s"],
+            ["drain: longest <= 1s", "drain within 5min"],
+        ],
+        ids=["deadline first", "objective first"],
+    )
+    def test_overrides_of_one_trial_are_merged(self, overrides):
+        threshold = traffic_thresholds.read(overrides)["drain"]
 
-def test_thresholds_are_read_strictly() -> None:
-    """A trial's objective or its time; what cannot be meant is told with what is allowed."""
-    found = traffic_thresholds.read(["kubelet: error_rate <= 0.1%", "drain within 5min"])
-    assert found["kubelet"].objective_text == "error_rate <= 0.1%"
-    assert found["drain"].within == 300
-    assert found["drain"].source == "given by the user"
-    for wrong, words in (
-        ("drains: error_rate <= 1%", "did you mean 'drain'"),
-        ("drain: error_rate <= 1", "no unit"),
-        ("drain within 300", "with a unit"),
-        ("drain within 0s", "with a unit"),
-        ("drain", "the form TRIAL"),
+        assert threshold.objective_text == "longest <= 1s"
+        assert threshold.within == 300.0
+
+    @pytest.mark.parametrize("trial", traffic_thresholds.DEFAULTS)
+    def test_each_default_has_a_source(self, trial):
+        assert traffic_thresholds.DEFAULTS[trial].source
+
+    @pytest.mark.parametrize(
+        "trial",
+        [name for name, default in traffic_thresholds.DEFAULTS.items() if default.objective_text],
+    )
+    def test_the_default_probe_can_measure_each_default_objective(self, trial):
+        objective = traffic_thresholds.DEFAULTS[trial].objective_text
+
+        measurable, dropped = fitting(objective, DEFAULT_RATE, service_frontends.DEFAULT_TIMEOUT)
+
+        assert measurable == objective
+        assert dropped == []
+
+    @pytest.mark.parametrize("trial", ["kill", "ingress", "sessions"])
+    @pytest.mark.parametrize(("seconds", "verdict"), [(40, Verdict.FAILED), (4, Verdict.PASSED)])
+    def test_the_defaults_limit_how_long_every_second_request_may_fail(
+        self, trial, seconds, verdict
     ):
-        with pytest.raises(UsageError, match=words):
-            traffic_thresholds.read([wrong])
+        """One of two pods gets traffic while it restarts, so no single outage is long."""
+        refused = range(101, 100 + 20 * seconds, 2)
+
+        outage = Outage(samples(1200, refused), [Fault("a container is killed", 5.0, 5.1)])
+
+        assert outage.longest.hi < 1
+        assert outage.verdict(traffic_thresholds.DEFAULTS[trial].objective_text) is verdict
 
 
-def test_what_is_said_of_one_trial_adds_up() -> None:
-    """Its objective and its time, in either order."""
-    for overrides in (
-        ["drain within 5min", "drain: longest <= 1s"],
-        ["drain: longest <= 1s", "drain within 5min"],
-    ):
-        found = traffic_thresholds.read(overrides)["drain"]
-        assert (found.objective_text, found.within) == ("longest <= 1s", 300.0)
+class TestLimitsOfAProbe:
+    def test_an_outage_shorter_than_the_timeout_cannot_be_measured(self):
+        timeout = 10
 
+        measurable, _ = fitting("error_rate <= 1%, longest <= 5s", 20, timeout)
 
-def test_every_default_can_be_read() -> None:
-    """Each has a source, and an objective that a probe of the default rate can judge."""
-    for threshold in traffic_thresholds.DEFAULTS.values():
-        assert threshold.source
-        if threshold.objective_text:
-            assert fitting(
-                threshold.objective_text, DEFAULT_RATE, service_frontends.DEFAULT_TIMEOUT
-            ) == (
-                threshold.objective_text,
-                [],
-            )
+        assert measurable == "error_rate <= 1%"
 
-
-def test_what_a_coarse_probe_cannot_judge_is_reported() -> None:
-    """A request that may take ten seconds cannot show an outage of five; a share of errors it can. The check is then
-    open, and says which rate or time-out would do."""
-    assert fitting("error_rate <= 1%, longest <= 5s", 20, 10)[0] == "error_rate <= 1%"
-    (one,) = front(deployment(), service())
-    for objective_text, remedy in (
-        ("longest <= 1s", "timeout=1 or less"),
-        ("error_rate <= 5%, longest <= 500ms", "rate=40"),
-    ):
+    @pytest.mark.parametrize(
+        ("objective", "remedy"),
+        [("longest <= 1s", "timeout=1 or less"), ("error_rate <= 5%, longest <= 500ms", "rate=40")],
+    )
+    def test_an_objective_below_the_resolution_is_inconclusive(self, objective, remedy):
+        (frontend,) = frontends_of(service())
         judge = Judge()
-        judge.passed(one, "the rest was met")
-        Traffic(
-            Cluster.__new__(Cluster),
-            [one],
-            TrialThreshold(objective_text, 60.0, "given by the user"),
-        ).judge(judge)
-        verdict, why = judge.conclude()
+        judge.passed(frontend, "the other objectives were met")
+
+        make_traffic([frontend], objective).judge(judge)
+
+        verdict, reason = judge.conclude()
         assert verdict is Verdict.INCONCLUSIVE
-        assert remedy in why
+        assert remedy in reason
 
-
-def test_connections_do_not_show_that_no_request_was_lost() -> None:
-    """A Service whose pods are not asked by HTTP: that all connections came about passes no share of errors, and one
-    that did not is still an error."""
-    (plain,), (asked,) = (
-        front(deployment(), service()),
-        front(deployment(), service({service_frontends.PATH: "/"})),
+    @pytest.mark.parametrize(
+        ("connections", "objective", "verdict"),
+        [
+            (samples(100), "error_rate <= 0%", Verdict.INCONCLUSIVE),
+            (samples(101, refused=[100]), "error_rate <= 0%", Verdict.FAILED),
+            (samples(100), "longest <= 5s", Verdict.PASSED),
+        ],
+        ids=["cannot pass an error rate", "can fail an error rate", "can pass a downtime"],
     )
-    good = [Sample(k, k / 20, k / 20, k / 20 + 0.01, Outcome.OK) for k in range(100)]
-    bad = [*good, Sample(100, 5.0, 5.0, 5.01, Outcome.REFUSED)]
-    for one, samples, verdict in (
-        (plain, good, Verdict.INCONCLUSIVE),
-        (plain, bad, Verdict.FAILED),
-        (asked, good, Verdict.PASSED),
-    ):
-        outage = Outage(samples, unseen=target(one).unseen)
-        assert outage.verdict("error_rate <= 0%") is verdict
-    assert Outage(good, unseen=target(plain).unseen).verdict("longest <= 5s") is Verdict.PASSED
-    assert service_frontends.PATH in target(plain).unseen
+    def test_a_tcp_probe_judges_only_connections(self, connections, objective, verdict):
+        (frontend,) = frontends_of(service())
 
+        outage = Outage(connections, unseen=target(frontend).unseen)
 
-@pytest.mark.parametrize("name", ["kill", "ingress", "sessions"])
-def test_each_second_request_that_fails_is_detected(name: str) -> None:
-    """One of two pods starts for 40 s and is asked all that time: no outage lasts, and the demand is missed."""
+        assert outage.verdict(objective) is verdict
 
-    def seen(until: float) -> Outage:
-        samples = [
-            Sample(
-                k,
-                k / 20,
-                k / 20,
-                k / 20 + 0.01,
-                Outcome.REFUSED if k % 2 and 5 < k / 20 < until else Outcome.OK,
-            )
-            for k in range(1200)
+    def test_a_tcp_probe_names_the_annotation_that_enables_http(self):
+        (frontend,) = frontends_of(service())
+
+        assert service_frontends.PATH in target(frontend).unseen
+
+    def test_an_http_probe_can_pass_an_error_rate(self):
+        (frontend,) = frontends_of(service({service_frontends.PATH: "/"}))
+
+        outage = Outage(samples(100), unseen=target(frontend).unseen)
+
+        assert outage.verdict("error_rate <= 0%") is Verdict.PASSED
+
+    @pytest.mark.parametrize(
+        ("objective", "probed", "verdicts"),
+        [
+            (traffic_thresholds.NO_ERRORS, ["web"], [Verdict.NOT_EVALUATED]),
+            (traffic_thresholds.NO_ERRORS, [], [Verdict.INCONCLUSIVE] * 2),
+            ("", [], []),
+        ],
+        ids=["one of two probed", "none probed", "no objective"],
+    )
+    def test_workloads_that_cannot_be_probed_are_listed(self, objective, probed, verdicts):
+        workloads = {
+            name: Workload({"kind": "Deployment", "metadata": {"name": name, "namespace": "shop"}})
+            for name in ("web", "worker")
+        }
+        frontends = [
+            ServiceFrontend(workloads[name], service(), "10.96.0.7", 80, "http", "/")
+            for name in probed
         ]
-        return Outage(samples, [Fault("a container is killed", 5.0, 5.1)])
+        judge = Judge()
 
-    objective_text = traffic_thresholds.DEFAULTS[name].objective_text
-    assert seen(45.0).longest.hi < 1
-    assert seen(45.0).verdict(objective_text) is Verdict.FAILED
-    assert seen(9.0).verdict(objective_text) is Verdict.PASSED
+        make_traffic(frontends, objective).judge_unasked(judge, list(workloads.values()))
+
+        assert [finding.verdict for finding in judge.findings] == verdicts
 
 
-class Wavering:
-    """A probe whose last request was lost while another front was waited for; it is steady from the second wait on."""
+class FlappingProbe:
+    """Loses a request after the first wait, and is steady from the second."""
 
     faults = (Fault("a zone is lost", 0.0, 0.0),)
 
-    def __init__(self) -> None:
+    def __init__(self):
         self.waits = 0
 
-    def await_recovery(self, _: float) -> None:
+    def await_recovery(self, _):
         self.waits += 1
 
-    def outage(self) -> Outage:
-        lost = Sample(0, 1.0, 1.0, 1.2, Outcome.TIMEOUT)
-        well = [Sample(k, 1.0 + k, 1.0 + k, 1.1 + k, Outcome.OK) for k in range(1, 8)]
-        return Outage([lost, *(well if self.waits > 1 else [])], self.faults)
+    def outage(self):
+        requests = [Sample(0, 1.0, 1.0, 1.2, Outcome.TIMEOUT)]
+        if self.waits > 1:
+            requests += [Sample(k, 1.0 + k, 1.0 + k, 1.1 + k, Outcome.OK) for k in range(1, 8)]
+        return Outage(requests, self.faults)
 
 
-def test_traffic_ends_when_all_fronts_are_steady_at_once() -> None:
-    """One that loses a request while another is waited for is waited for again: its last outage has an end."""
-    traffic, probe = Traffic(Cluster.__new__(Cluster), [], TrialThreshold("", 1.0, "")), Wavering()
-    one: Any = (None, probe)
-    traffic.probes.append(one)
-    traffic.settle()
-    assert probe.waits == 2
-
-
-class Down:
-    """A probe of a front that never comes back; it notes how long it was waited for."""
-
+class NeverRecoveringProbe:
     faults = ()
 
-    def __init__(self) -> None:
-        self.waits: list[float] = []
+    def __init__(self):
+        self.timeouts = []
 
-    def await_recovery(self, timeout: float) -> None:
-        self.waits.append(timeout)
+    def await_recovery(self, timeout):
+        self.timeouts.append(timeout)
         clock.pause(timeout)
         raise WaitTimeout("steady", waited=timeout, attempts=1, last="")
 
 
-@pytest.mark.usefixtures("fake_clock")
-def test_fronts_that_are_down_are_waited_for_together() -> None:
-    """While the first is waited for, the others have the same time to come back, and each is looked at for a while."""
-    traffic, probes = (
-        Traffic(Cluster.__new__(Cluster), [], TrialThreshold("", 1.0, "")),
-        [Down(), Down()],
-    )
-    for probe in probes:
-        one: Any = (None, probe)
-        traffic.probes.append(one)
-    traffic.settle(60.0)
-    assert [len(probe.waits) for probe in probes] == [1, 1]
-    assert probes[1].waits == [BESIDE]
+class TestWaitingForRecovery:
+    def test_a_service_that_fails_again_is_awaited_again(self):
+        probe = FlappingProbe()
+        traffic = make_traffic(within=1.0)
+        traffic.probes.append((None, probe))
+
+        traffic.settle()
+
+        assert probe.waits == 2
+
+    @pytest.mark.usefixtures("fake_clock")
+    def test_all_services_share_one_deadline(self):
+        first = NeverRecoveringProbe()
+        second = NeverRecoveringProbe()
+        traffic = make_traffic(within=1.0)
+        traffic.probes.extend([(None, first), (None, second)])
+
+        traffic.settle(60.0)
+
+        assert len(first.timeouts) == 1
+        assert second.timeouts == [MIN_RECOVERY_WAIT]
 
 
-@pytest.mark.parametrize(
-    ("objective_text", "served", "verdicts"),
-    [
-        (traffic_thresholds.NO_ERRORS, ["web"], [Verdict.NOT_EVALUATED]),
-        (traffic_thresholds.NO_ERRORS, [], [Verdict.INCONCLUSIVE] * 2),
-        ("", [], []),
-    ],
-)
-def test_services_that_cannot_be_probed_are_listed(
-    objective_text: str, served: list[str], verdicts: list[Verdict]
-) -> None:
-    """Beside others who were, they are none of the subjects; where nobody was, what they felt is open, unless nothing
-    is demanded for them."""
-    web, worker = (
-        Workload({"kind": "Deployment", "metadata": {"name": name, "namespace": "shop"}})
-        for name in ("web", "worker")
-    )
-    fronts_ = [
-        ServiceFrontend(one, service(), "10.96.0.7", 80, "http", "/")
-        for one in (web, worker)
-        if one.name in served
+def node(name, labels=None, ready="True"):
+    addresses = [
+        {"type": "Hostname", "address": name},
+        {"type": "InternalIP", "address": f"ip-{name}"},
     ]
-    judge = Judge()
-    Traffic(
-        Cluster.__new__(Cluster), fronts_, TrialThreshold(objective_text, 60.0, "")
-    ).judge_unasked(judge, [web, worker])
-    assert [finding.verdict for finding in judge.findings] == verdicts
+    status = {"conditions": [{"type": "Ready", "status": ready}], "addresses": addresses}
+    return {"metadata": {"name": name, "labels": labels or {}}, "status": status}
 
 
-def test_the_twin_of_a_service_leads_where_it_does() -> None:
-    """To the same pods and port, and keeps a client as the Service does; the rest is its own."""
-    sticky = {"clientIP": {"timeoutSeconds": 60}}
-    spec = service(sessionAffinity="ClientIP", sessionAffinityConfig=sticky, type="ClusterIP")[
-        "spec"
-    ]
-    port = {"name": "http", "port": 80, "targetPort": "http", "appProtocol": "http"}
-    assert node_port_service(spec, port) == {
-        "type": "NodePort",
-        "selector": {"app": "web"},
-        "sessionAffinity": "ClientIP",
-        "sessionAffinityConfig": sticky,
-        "ports": [{"name": "http", "port": 80, "targetPort": "http"}],
-    }
-
-
-def pod(uid: str, *, ready: bool = True, leaving: bool = False, node: str = "a") -> PodState:
-    return PodState(uid, "shop", uid, node, {"app": "web"}, ready, leaving, 0, "", "")
-
-
-def recorded(looks: list[tuple[float, float, list[PodState]]]) -> StateRecorder:
-    made = StateRecorder.__new__(StateRecorder)
-    made._states = [
-        ClusterState(asked, answered, {p.uid: p for p in pods}, {}, {}, {})
-        for asked, answered, pods in looks
-    ]
-    return made
-
-
-def test_a_moment_has_bounds() -> None:
-    """It came after the last look that was begun and did not see it, and by the end of the first that did."""
-    seen = recorded([(0, 0.2, [pod("1")]), (1, 1.3, []), (2, 2.1, [pod("2")]), (3, 3.1, [])])
-    there = seen.moment(lambda frame: "2" in frame.pods, since=0.5)
-    assert (there.lo, there.hi) == (0.5, 1.6)
-    never = seen.moment(lambda frame: "3" in frame.pods, since=0.0)
-    assert (never.lo, never.hi) == (3, None)
-    assert seen.least(deployment(), since=0.0) == 0
-    assert seen.least(deployment(), since=4.0) is None
-
-
-def test_a_wait_in_vain_is_covered_by_looks() -> None:
-    """What has not come in its time is known not to have come in all of it, so that it fails and is not left open."""
-    seen = recorded([])
-
-    def look(over: threading.Event) -> None:
-        while not over.wait(0.02):
-            seen._states.append(ClusterState(clock.now(), clock.now(), {}, {}, {}, {}))
-
-    with meanwhile(look):
-        eventually(lambda: seen.frames, what="a first look", interval=0.01)
-        begun = clock.now()
-        assert not seen.until(lambda frame: bool(frame.pods), timeout=0.05, what="a pod is there")
-        assert seen.moment(lambda frame: bool(frame.pods), since=begun).lo > 0.05
-
-
-@given(
-    st.floats(0.05, 5),
-    st.lists(st.tuples(st.floats(0.01, 1), st.floats(0, 0.5)), min_size=3, max_size=20),
-)
-def test_the_bounds_hold_the_truth(truth: float, looks: list[tuple[float, float]]) -> None:
-    """Whenever looks are made and however long they take: what was so from a moment on is found around that moment.
-    A look sees what is so at some time between its question and its answer."""
-    frames, clock = [], 0.0
-    for wait, takes in looks:
-        asked, answered = clock + wait, clock + wait + takes
-        at = asked + takes / 2
-        frames.append((asked, answered, [pod("1")] if at >= truth else []))
-        clock = answered
-    found = recorded(frames).moment(lambda frame: "1" in frame.pods, since=0.0)
-    assert found.lo <= truth
-    assert found.hi is None or found.hi >= truth
-
-
-def test_ready_means_ready_and_staying() -> None:
-    """A pod on its way out does not count, nor does one of another workload."""
-    frame = ClusterState(
-        0,
-        0,
-        {p.uid: p for p in (pod("1"), pod("2", leaving=True), pod("3", ready=False))},
-        {},
-        {},
-        {},
-    )
-    assert [p.uid for p in frame.ready(deployment())] == ["1"]
-
-
-def test_endpoints_that_say_nothing_are_ready() -> None:
-    """The API: a condition that is not told counts as true; one without a pod is nobody that could be named."""
-    endpoints = [
-        {"targetRef": {"uid": "1"}, "conditions": {}},
-        {"targetRef": {"uid": "2"}, "conditions": {"ready": False}},
-        {"conditions": {"ready": True}},
-    ]
-    meta = {"namespace": "shop", "labels": {"kubernetes.io/service-name": "web"}}
-    assert serving([{"metadata": meta, "endpoints": endpoints}]) == {
-        ("shop", "web"): frozenset({"1"})
-    }
-
-
-PREPARED = {"state": {"waiting": {"reason": "PodInitializing"}}}
-
-
-def test_why_a_pod_does_not_run() -> None:
-    """The kubelet's word, else the scheduler's; a container that is being made is no trouble."""
-    pulling = {
-        "status": {
-            "containerStatuses": [
-                {"state": {"waiting": {"reason": "ErrImagePull", "message": "no"}}}
-            ]
+class TestNodePorts:
+    def test_the_copy_of_a_service_keeps_its_selector_port_and_affinity(self):
+        affinity = {
+            "sessionAffinity": "ClientIP",
+            "sessionAffinityConfig": {"clientIP": {"timeoutSeconds": 60}},
         }
-    }
-    assert trouble(pulling) == "ErrImagePull: no"
-    initial = {
-        "initContainerStatuses": pulling["status"]["containerStatuses"],
-        "containerStatuses": [PREPARED],
-    }
-    assert trouble({"status": initial}) == "ErrImagePull: no"
-    making = {
-        "status": {"containerStatuses": [{"state": {"waiting": {"reason": "ContainerCreating"}}}]}
-    }
-    assert trouble(making) == ""
-    condition = {
-        "type": "PodScheduled",
-        "status": "False",
-        "reason": "Unschedulable",
-        "message": "no room",
-    }
-    assert trouble({"status": {"conditions": [condition]}}) == "Unschedulable: no room"
+        spec = service(type="ClusterIP", **affinity)["spec"]
+        port = {"name": "http", "port": 80, "targetPort": "http"}
+
+        copy = node_port_service(spec, {**port, "appProtocol": "http"})
+
+        assert copy == {"type": "NodePort", "selector": LABELS, "ports": [port], **affinity}
+
+    def test_the_copy_reaches_every_pod_that_the_service_publishes(self):
+        spec = service(publishNotReadyAddresses=True, externalTrafficPolicy="Local")["spec"]
+
+        copy = node_port_service(spec, spec["ports"][0])
+
+        assert copy["publishNotReadyAddresses"]
+        assert "externalTrafficPolicy" not in copy
+
+    def test_a_plain_service_routes_to_all_pods(self):
+        assert leads_to_all(service())
+
+    @pytest.mark.parametrize(
+        "manifest",
+        [
+            service(externalTrafficPolicy="Local"),
+            service(trafficDistribution="PreferClose"),
+            service({TOPOLOGY_MODE: "Auto"}),
+        ],
+        ids=["traffic policy", "traffic distribution", "topology mode"],
+    )
+    def test_a_service_that_prefers_nearby_pods_does_not_route_to_all(self, manifest):
+        assert not leads_to_all(manifest)
+
+    @pytest.mark.parametrize(
+        ("avoided", "address"),
+        [
+            ([], "ip-a"),
+            (["a"], "ip-b"),
+            (["a", "b"], "ip-control-plane"),
+            (["control-plane", "a", "b"], None),
+        ],
+        ids=["first worker", "second worker", "only the control plane", "no node"],
+    )
+    def test_a_ready_worker_is_preferred_to_the_control_plane(self, avoided, address):
+        nodes = [
+            node("control-plane", {EXCLUDE_FROM_LOAD_BALANCERS: ""}),
+            node("lost", ready="Unknown"),
+            node("a"),
+            node("b"),
+        ]
+
+        assert entrance(nodes, avoided) == address
 
 
-def test_pods_nearby_are_not_asked_for_all() -> None:
-    """A node port that leads to its own node's or zone's pods alone is not asked: those may be spared by the trial. The
-    twin shows users what the Service shows them, pods that are not ready included."""
-    assert leads_to_all(service())
-    assert not leads_to_all(service(externalTrafficPolicy="Local"))
-    assert not leads_to_all(service(trafficDistribution="PreferClose"))
-    assert not leads_to_all(service({NEARBY: "Auto"}))
-    one = service(publishNotReadyAddresses=True, externalTrafficPolicy="Local")
-    made = node_port_service(one["spec"], one["spec"]["ports"][0])
-    assert made["publishNotReadyAddresses"]
-    assert "externalTrafficPolicy" not in made
+def pod(uid, *, ready=True, terminating=False):
+    return PodState(uid, "shop", uid, "node-a", LABELS, ready, terminating, 0, "", "")
 
 
-def test_users_come_in_where_load_balancers_lead_them() -> None:
-    """A control plane is the entrance where no other node is ready, or all others are to be left alone."""
-
-    def node(name: str, labels: dict[str, str], ready: str = "True") -> dict[str, Any]:
-        status = {
-            "conditions": [{"type": "Ready", "status": ready}],
-            "addresses": [
-                {"type": "Hostname", "address": name},
-                {"type": "InternalIP", "address": f"ip-{name}"},
-            ],
-        }
-        return {"metadata": {"name": name, "labels": labels}, "status": status}
-
-    nodes = [
-        node("master", {NO_ENTRANCE: ""}),
-        node("lost", {}, "Unknown"),
-        node("one", {}),
-        node("two", {}),
-    ]
-    assert entrance(nodes) == "ip-one"
-    assert entrance(nodes, ["one"]) == "ip-two"
-    assert entrance(nodes, ["one", "two"]) == "ip-master"
-    assert entrance(nodes, ["master", "one", "two"]) is None
+def poll(started, ended, *pods):
+    return ClusterState(started, ended, {item.uid: item for item in pods}, {}, {}, {})
 
 
-def rolled(**status: int) -> dict[str, Any]:
-    """A Deployment of two replicas whose third template the controller has seen."""
+def recorder_with(*polls):
+    recorder = StateRecorder.__new__(StateRecorder)
+    recorder._states = list(polls)
+    return recorder
+
+
+def has_pod(uid):
+    return lambda state: uid in state.pods
+
+
+def waiting_container(**details):
+    return {"state": {"waiting": details}}
+
+
+PULL_FAILED = waiting_container(reason="ErrImagePull", message="no")
+INITIALIZING = waiting_container(reason="PodInitializing")
+CREATING = waiting_container(reason="ContainerCreating")
+UNSCHEDULABLE = {
+    "type": "PodScheduled",
+    "status": "False",
+    "reason": "Unschedulable",
+    "message": "no room",
+}
+
+
+class TestStateRecorder:
+    @pytest.fixture
+    def recorder(self):
+        return recorder_with(
+            poll(0, 0.2, pod("1")), poll(1, 1.3), poll(2, 2.1, pod("2")), poll(3, 3.1)
+        )
+
+    def test_an_event_is_bounded_by_the_polls_around_it(self, recorder):
+        elapsed = recorder.moment(has_pod("2"), since=0.5)
+
+        assert (elapsed.lo, elapsed.hi) == (0.5, 1.6)
+
+    def test_an_event_that_was_never_observed_has_no_upper_bound(self, recorder):
+        elapsed = recorder.moment(has_pod("3"), since=0.0)
+
+        assert (elapsed.lo, elapsed.hi) == (3, None)
+
+    def test_reports_the_lowest_number_of_ready_pods(self, recorder):
+        assert recorder.least(deployment(), since=0.0) == 0
+
+    def test_the_number_of_ready_pods_is_unknown_after_the_last_poll(self, recorder):
+        assert recorder.least(deployment(), since=4.0) is None
+
+    def test_polls_cover_all_of_a_wait_that_times_out(self):
+        """Otherwise a missed deadline would be inconclusive instead of failed."""
+        recorder = recorder_with()
+
+        def keep_polling(stop):
+            while not stop.wait(0.02):
+                recorder._states.append(poll(clock.now(), clock.now()))
+
+        with meanwhile(keep_polling):
+            eventually(lambda: recorder.frames, what="the first poll", interval=0.01)
+            started = clock.now()
+
+            appeared = recorder.until(has_pod("1"), timeout=0.05, what="the pod exists")
+
+            assert not appeared
+            assert recorder.moment(has_pod("1"), since=started).lo > 0.05
+
+    @given(
+        created=st.floats(0.05, 5),
+        schedule=st.lists(
+            st.tuples(st.floats(0.01, 1), st.floats(0, 0.5)), min_size=3, max_size=20
+        ),
+    )
+    def test_the_bounds_contain_the_true_time_for_any_schedule(self, created, schedule):
+        polls = []
+        ended = 0.0
+        for pause, latency in schedule:
+            started = ended + pause
+            ended = started + latency
+            pods = [pod("1")] if started + latency / 2 >= created else []
+            polls.append(poll(started, ended, *pods))
+
+        elapsed = recorder_with(*polls).moment(has_pod("1"), since=0.0)
+
+        assert elapsed.lo <= created
+        assert elapsed.hi is None or elapsed.hi >= created
+
+    def test_terminating_and_unready_pods_do_not_count_as_ready(self):
+        state = poll(0, 0, pod("1"), pod("2", terminating=True), pod("3", ready=False))
+
+        assert [ready.uid for ready in state.ready(deployment())] == ["1"]
+
+    def test_the_endpoint_of_a_pod_serves_unless_it_is_marked_unready(self):
+        metadata = {"namespace": "shop", "labels": {"kubernetes.io/service-name": "web"}}
+        endpoints = [
+            {"targetRef": {"uid": "1"}, "conditions": {}},
+            {"targetRef": {"uid": "2"}, "conditions": {"ready": False}},
+            {"conditions": {"ready": True}},
+        ]
+
+        assert serving([{"metadata": metadata, "endpoints": endpoints}]) == {("shop", "web"): {"1"}}
+
+    @pytest.mark.parametrize(
+        ("status", "reason"),
+        [
+            ({"containerStatuses": [PULL_FAILED]}, "ErrImagePull: no"),
+            (
+                {"initContainerStatuses": [PULL_FAILED], "containerStatuses": [INITIALIZING]},
+                "ErrImagePull: no",
+            ),
+            ({"containerStatuses": [CREATING]}, ""),
+            ({"conditions": [UNSCHEDULABLE]}, "Unschedulable: no room"),
+        ],
+        ids=["container", "init container", "normal start", "scheduler"],
+    )
+    def test_reports_why_a_pod_does_not_run(self, status, reason):
+        assert trouble({"status": status}) == reason
+
+
+def updated_deployment(**status):
     spec = {
         "replicas": 2,
-        "selector": {"matchLabels": {"app": "web"}},
+        "selector": {"matchLabels": LABELS},
         "template": {"spec": {"containers": []}},
     }
-    meta = {"name": "web", "namespace": "shop", "generation": 3}
-    seen = {
+    metadata = {"name": "web", "namespace": "shop", "generation": 3}
+    complete = {
         "observedGeneration": 3,
         "replicas": 2,
         "updatedReplicas": 2,
         "readyReplicas": 2,
         "availableReplicas": 2,
-        **status,
     }
-    return {"kind": "Deployment", "metadata": meta, "spec": spec, "status": seen}
+    return {"kind": "Deployment", "metadata": metadata, "spec": spec, "status": complete | status}
 
 
-def test_an_update_is_over_when_nothing_old_is_left() -> None:
-    """An old template, an old replica, one that is not ready and one that still stops: each keeps it going."""
-    pod = PodState(
-        "old",
-        "shop",
-        "web-1",
-        "n1",
-        {"app": "web"},
-        ready=True,
-        leaving=True,
-        restarts=0,
-        address="",
-        trouble="",
+def incomplete_reason(state, **status):
+    """Returns why a rollout that began at 4 s, and replaces the pod "old", is incomplete."""
+    rollout = rollouts.Rollout(Workload(updated_deployment()), began=4.0, old=frozenset({"old"}))
+    return rollouts._incomplete_reason(updated_deployment(**status), rollout, state)
+
+
+class TestRollout:
+    def test_is_complete_when_no_old_pod_is_left(self):
+        assert incomplete_reason(poll(5.0, 5.1)) == ""
+
+    def test_is_incomplete_while_an_old_pod_terminates(self):
+        state = poll(5.0, 5.1, pod("old", terminating=True))
+
+        assert incomplete_reason(state) == "old pods are still stopping"
+
+    def test_a_poll_from_before_the_update_does_not_complete_it(self):
+        assert incomplete_reason(poll(3.9, 4.2)) == "old pods are still stopping"
+
+    def test_is_incomplete_until_the_controller_observes_the_generation(self):
+        assert "not seen" in incomplete_reason(poll(5.0, 5.1), observedGeneration=2)
+
+    @pytest.mark.parametrize(
+        "status", [{"updatedReplicas": 1}, {"availableReplicas": 1}, {"replicas": 3}], ids=str
     )
-    gone = ClusterState(5.0, 5.1, {}, {}, {}, {})
-    stops = ClusterState(5.0, 5.1, {"old": pod}, {}, {}, {})
-    one = rollouts.Rollout(Workload(rolled()), began=4.0, old=frozenset({"old"}))
-    left = rollouts._incomplete_reason
-    assert left(rolled(), one, gone) == ""
-    assert left(rolled(), one, stops) == "old pods are still stopping"
-    early = ClusterState(3.9, 4.2, {}, {}, {}, {})
-    assert left(rolled(), one, early) == "old pods are still stopping", (
-        "a look from before the update proves nothing"
+    def test_is_incomplete_while_a_replica_is_old_or_unavailable(self, status):
+        assert "replicas updated" in incomplete_reason(poll(5.0, 5.1), **status)
+
+    def test_an_ordinary_deployment_can_be_updated(self):
+        assert not rolling_update.update_obstacle(Workload(updated_deployment()))
+
+    @pytest.mark.parametrize(
+        ("kind", "spec"),
+        [
+            ("Deployment", {"paused": True}),
+            ("StatefulSet", {"updateStrategy": {"type": "OnDelete"}}),
+        ],
+        ids=["paused", "OnDelete"],
     )
-    assert "not seen" in left(rolled(observedGeneration=2), one, gone)
-    for status in ({"updatedReplicas": 1}, {"availableReplicas": 1}, {"replicas": 3}):
-        assert "replicas updated" in left(rolled(**status), one, gone)
+    def test_a_workload_that_does_not_roll_by_itself_is_skipped(self, kind, spec):
+        manifest = updated_deployment()
+        manifest["kind"] = kind
+        manifest["spec"].update(spec)
 
-
-def test_what_no_update_reaches_is_left_out() -> None:
-    """A paused Deployment and a StatefulSet that waits to be told would only look stuck."""
-    paused, waiting, automatic = rolled(), rolled(), rolled()
-    paused["spec"]["paused"] = True
-    waiting["kind"], waiting["spec"]["updateStrategy"] = "StatefulSet", {"type": "OnDelete"}
-    assert [
-        bool(rolling_update.update_obstacle(Workload(o))) for o in (paused, waiting, automatic)
-    ] == [
-        True,
-        True,
-        False,
-    ]
+        assert rolling_update.update_obstacle(Workload(manifest))
