@@ -115,10 +115,12 @@ def _replace(node_id: str, source: NodeName, target: NodeName) -> str:
     if name != source.test:
         return node_id
 
-    # Outside pytest's rootdir, the path is relative to the argument. It can then lack the suite, or be empty.
+    # Outside pytest's rootdir, the path is relative to the argument. It can then lack its folders, or be empty.
     source_file = _within_suite(source.file)
     if file == source_file or f"/{file}".endswith(f"/{source.file}"):
         file = file.removesuffix(source_file) + _within_suite(target.file)
+    elif file == Path(source.file).name:
+        file = Path(target.file).name
     elif file:
         return node_id
 

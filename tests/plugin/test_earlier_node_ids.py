@@ -114,6 +114,12 @@ def test_each_name_is_a_keyword_of_the_same_checks(inner, part):
     assert set(collected(inner, SUITES, "-k", " or ".join(names))) == expected
 
 
+def test_a_name_is_a_keyword_if_the_argument_is_a_subfolder(inner):
+    package = "pytest_k8sha.suites.tenancy.pod_isolation"
+
+    assert collected(inner, "--pyargs", package, "-k=test_volumes_come_clean") == ["TEN-VOL-001"]
+
+
 def test_a_shell_pattern_that_misses_the_moved_files_is_refused(inner):
     files = SUITES.glob("tenancy/test_*.py")
 

@@ -424,7 +424,7 @@ def test_selection() -> None:
         "tenancy",
     ]
     (node,) = select(["TEN-ACC-001"]).paths
-    assert Path(node.partition("::")[0]).parent.name == "tenancy"
+    assert Path(node).is_relative_to(bundled("suites", "tenancy"))
     assert select(["TEN-ACC-001"], suites=["tenancy"], checks=["TEN-ACC-001"]).paths == [node]
     with pytest.raises(UsageError, match="unknown check"):
         select(["TEN-ACC-001"], suites=["availability"])
