@@ -15,6 +15,15 @@ FIELDS = {
     "faults.chaos.experiment": {"Experiment.order": "spec"},
     "plugin.fixture_support.chaos_fixture": {"Chaos.wanted": "requested"},
     "rules.tenancy.tenant": {"Tenant.order": "spec"},
+    "disaster_recovery.failover.scenarios.environment": {
+        "DrillEnvironment.no_ledger": "read_only_reason"
+    },
+    "faults.probes.target": {"Target.held": "keep_alive", "Target.unseen": "blind_spot"},
+    "clusters.fleet": {"Fleet.orders": "entries"},
+    "suites.availability.stateful.storage": {
+        "Storage.wrong": "problems",
+        "Storage.applies": "skip_reason",
+    },
 }
 """By current module: each earlier attribute, and its current name. If the constructor takes it, it also needs a row in
 `pytest_k8sha._compat.parameters`."""

@@ -138,6 +138,16 @@ MEMBERS = {
         "ClusterStatus.misfits": "unsupported_kubelets",
     },
     "faults.chaos.experiment": {"Experiment.over": "mark_undone"},
+    "disaster_recovery.failover.scenarios.environment": {
+        "DrillEnvironment.first": "primary",
+        "DrillEnvironment.second": "standby",
+        "DrillEnvironment.alarm": "alert_watcher",
+        "DrillEnvironment.served": "under_traffic",
+        "DrillEnvironment.ready": "await_ready",
+        "DrillEnvironment.fit": "await_standby",
+        "DrillEnvironment.back": "fail_back",
+    },
+    "faults.probes.interval": {"Interval.off": "min_magnitude"},
 }
 """By current module: each earlier member, and its current name or an adapter. That is ``:NAME`` in
 `pytest_k8sha._compat.calls`, or ``MODULE:NAME`` in another module of this package. If the member or function still

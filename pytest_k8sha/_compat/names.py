@@ -206,7 +206,11 @@ NAMES = {
         "credentials": "systems.haproxy.failover_mechanisms:credentials"
     },
     "disaster_recovery.failover.scenarios.ledger_detection": {"PATIENCE": "STARTUP_TIMEOUT"},
-    "disaster_recovery.failover.scenarios.environment": {"Stage": "DrillEnvironment"},
+    "disaster_recovery.failover.scenarios.cluster_faults": {"Losing": "ClusterLossExperiment"},
+    "disaster_recovery.failover.scenarios.environment": {
+        "Return": "Failback",
+        "Stage": "DrillEnvironment",
+    },
     "disaster_recovery.failover.scenarios.alert_watch": {
         "Alarm": "systems.alertmanager.alert_watch:AlertWatch",
         "AlertWatch": "systems.alertmanager.alert_watch:AlertWatch",

@@ -193,5 +193,12 @@ PARAMETERS = {
     "faults.chaos.engines.registry": "engine_for(order=experiment,more=extra_engines)",
     "clusters.cleanup.undo": "begin(way=undo_spec,apart=outlives_cluster)",
     "rules.tenancy.tenant": "Tenant(order=spec)",
+    "faults.probes.target": "Target(held=keep_alive,unseen=blind_spot)",
+    "faults.probes.api": "ApiTarget(held=keep_alive,unseen=blind_spot)",
+    "faults.probes.node_tunnel": "TunnelTarget(held=keep_alive,unseen=blind_spot)",
+    "faults.probes.pod_target": "PodTarget(held=keep_alive,unseen=blind_spot)",
+    "rules.denial": "expect_denied(naming=policy)",
+    "clusters.fleet": "Fleet(orders=entries)",
+    "suites.availability.stateful.storage": "Storage(wrong=problems,applies=skip_reason)",
 }
 """By current module: entries such as ``function,Class,Class.method(earlier=current)``, separated by spaces."""

@@ -32,21 +32,21 @@ class Fleet(Mapping[str, Cluster]):
         self,
         clusters: Mapping[str, Cluster],
         broken: Mapping[str, str],
-        orders: Mapping[str, FleetEntry],
+        entries: Mapping[str, FleetEntry],
     ):
         self._clusters = dict(clusters)
         self.broken = dict(broken)
-        self.orders = dict(orders)
+        self.entries = dict(entries)
 
     @classmethod
     def open(cls, folder: RunFolder, registry: Registry) -> Fleet:
         """Opens the fleet that the provisioner wrote to a run's folder. Any process of the run may call this."""
         clusters = {}
         broken = {}
-        orders = {}
+        entries = {}
         for name, data in json.loads(folder.fleet_file.read_text())["clusters"].items():
             entry = FleetEntry(**data)
-            orders[name] = entry
+            entries[name] = entry
             if entry.problem:
                 broken[name] = entry.problem
                 continue
@@ -62,7 +62,7 @@ class Fleet(Mapping[str, Cluster]):
                 ceiling=Impact.parse(entry.ceiling) if entry.ceiling else None,
                 metadata_service=entry.metadata_service,
             )
-        return cls(clusters, broken, orders)
+        return cls(clusters, broken, entries)
 
     def __getitem__(self, name: str) -> Cluster:
         if name in self._clusters:
@@ -81,7 +81,7 @@ class Fleet(Mapping[str, Cluster]):
         """Marks a cluster as ``broken``."""
         del self._clusters[name]
         self.broken[name] = problem
-        self.orders[name].problem = problem
+        self.entries[name].problem = problem
 
     def __iter__(self) -> Iterator[str]:
         return iter(self._clusters)

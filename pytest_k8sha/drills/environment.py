@@ -151,19 +151,19 @@ class Environment:
         that."""
         failover = self.failover
         active = failover.mechanism.status().active
-        if active != failover.first:
+        if active != failover.primary:
             remedy = commands.command("k8sha failover failback {}", failover.path)
             raise EnvironmentFailure(
-                f"{active} is active, but a drill must start from {failover.first}", remedy=remedy
+                f"{active} is active, but a drill must start from {failover.primary}", remedy=remedy
             )
 
-        failover.fit(calm=True)
+        failover.await_standby(calm=True)
         patch = failover.plan.mechanism.object
         handler = {"of": PATCH if patch else HOME, "plan": str(failover.path)}
-        cluster = failover.clusters[patch.cluster if patch else failover.first]
+        cluster = failover.clusters[patch.cluster if patch else failover.primary]
         undo.begin(
             cluster,
-            f"the users of {failover.first}",
+            f"the users of {failover.primary}",
             undo_spec=handler,
             outlives_cluster=patch is None,
         )

@@ -38,8 +38,8 @@ def observe(context: Context) -> StepOutcome:
     environment = context.environment
     standby = drill.spec.standby
     if isinstance(standby, Standby):
-        name = standby.cluster or environment.failover.second
-        primary = standby.primary or environment.failover.first
+        name = standby.cluster or environment.failover.standby
+        primary = standby.primary or environment.failover.primary
         counts = {
             service: (
                 _count(environment.cluster(name), service),
@@ -49,7 +49,7 @@ def observe(context: Context) -> StepOutcome:
         }
         observation = by_endpoints(counts, primary)
     else:
-        name = environment.failover.second
+        name = environment.failover.standby
         observation = _by_request(environment.failover.plan.members[name])
 
     return judge(name, observation, drill.standby_class)

@@ -158,7 +158,7 @@ def failover(
 
         def test_the_primary_serves_and_a_standby_is_ready(failover):
             status = failover.mechanism.status()
-            assert status.active == failover.first
+            assert status.active == failover.primary
             assert status.ready
     """
     from pytest_k8sha.core.errors import NotEvaluated

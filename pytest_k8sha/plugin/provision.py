@@ -181,7 +181,7 @@ def _check_reachable(session: Session, opened: Fleet) -> None:
 
     for name, problem in missing.items():
         opened.lose(name, problem)
-    entries = {name: entry.as_dict() for name, entry in opened.orders.items()}
+    entries = {name: entry.as_dict() for name, entry in opened.entries.items()}
     session.save(session.folder.fleet_file.name, {"clusters": entries})
 
 
@@ -210,7 +210,7 @@ def _set_up(session: Session, opened: Fleet) -> None:
 def _set_up_cluster(session: Session, opened: Fleet, name: str) -> Readiness:
     """Sets up one cluster. An error becomes the problem of its readiness, with the step that failed."""
     cluster = opened[name]
-    order = opened.orders[name]
+    order = opened.entries[name]
     ready = Readiness(facts=_facts(session, cluster))
     step = "could not install Chaos Mesh"
     try:

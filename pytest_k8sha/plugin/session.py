@@ -372,7 +372,7 @@ class Session:
         """Returns a cluster's restore plan: from the fleet file, else from the option, else an empty plan."""
         from pytest_k8sha.disaster_recovery.backup.plan import Plan, load
 
-        path = self.fleet.orders[cluster.name].restore or self.options.restore
+        path = self.fleet.entries[cluster.name].restore or self.options.restore
         return load(Path(path)) if path else Plan()
 
     @property

@@ -138,7 +138,7 @@ def expect_denied(
     subject: object,
     *,
     by: str | tuple[str, ...],
-    naming: str = "",
+    policy: str = "",
     allowed: str | Callable[[], str] = "",
     rule: str = "",
     remedy: str = "",
@@ -152,7 +152,7 @@ def expect_denied(
         with expect_denied(judge, "the developer reads a neighbour's Secret", by="RBAC"):
             tenant.developer.request("get", secret)
 
-    ``by`` is the authoriser or admission plugin that must deny it, or a tuple of several. ``naming`` is a part of the
+    ``by`` is the authoriser or admission plugin that must deny it, or a tuple of several. ``policy`` is a part of the
     name of the quota, policy or webhook.
 
     After such a denial the subject passes. After a success it fails, with ``allowed`` (or its return value) as the
@@ -167,10 +167,10 @@ def expect_denied(
     except (RequestError, EnvironmentFailure) as error:
         # An EnvironmentFailure means that the login failed, and that nothing was sent.
         denial = attribute(error)
-        if denial and denial.by in deniers and naming in denial.name:
+        if denial and denial.by in deniers and policy in denial.name:
             judge.passed(subject, f"denied by {denial}", **objects)
         elif denial:
-            reason = f"denied by {denial}, not by {' or '.join(deniers)} {naming}: {denial.message}"
+            reason = f"denied by {denial}, not by {' or '.join(deniers)} {policy}: {denial.message}"
             judge.inconclusive(subject, reason, **objects)
         else:
             judge.inconclusive(subject, f"an error is not a denial: {error}", **objects)

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 @pytest.fixture(scope="session")
 def _takes_writes(failover: DrillEnvironment) -> None:
     """Skips the data checks, before any fault is injected, if the service has no ledger."""
-    service_failover.require_ledger(failover.no_ledger)
+    service_failover.require_ledger(failover.read_only_reason)
 
 
 _needs_ledger = pytest.mark.usefixtures("_takes_writes")

@@ -111,7 +111,7 @@ class _Search:
                 message="; ".join(filter(None, details)),
                 remedy=remedy,
             )
-        elif status.active != failover.first:
+        elif status.active != failover.primary:
             message = f"it made {status.active} active, but requests still failed"
             remedy = (
                 f"check the service on {status.active}, and how long clients cache the old address"

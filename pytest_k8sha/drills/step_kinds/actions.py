@@ -99,7 +99,7 @@ def switch(context: Context, step: Step, member: str) -> StepOutcome:
     failover = context.environment.failover
     deadline = clock.Deadline(step.timeout)
     mechanism = failover.mechanism
-    destination = failover.first if member == "failback" else member
+    destination = failover.primary if member == "failback" else member
 
     def is_active() -> bool:
         return mechanism.status().active == destination

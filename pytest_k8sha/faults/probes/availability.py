@@ -210,7 +210,7 @@ class Probe:
             broken,
             self.began,
             relayed=target.relayed,
-            unseen=target.unseen,
+            unseen=target.blind_spot,
             has_baseline=self._has_baseline,
             unrecovered=tuple(self.unrecovered),
         )

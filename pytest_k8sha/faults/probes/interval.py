@@ -40,7 +40,7 @@ class Interval:
         return math.isfinite(self.hi)
 
     @property
-    def off(self) -> float:
+    def min_magnitude(self) -> float:
         """The smallest possible distance from 0, for example the minimum skew of two clocks."""
         return max(0.0, self.lo, -self.hi)
 

@@ -146,7 +146,7 @@ class Outage:
     relayed: bool = False
     """Whether a relay sent the requests, which adds an unknown delay to each latency."""
     unseen: str = ""
-    """What may fail for users while every sample succeeds (`pytest_k8sha.faults.probes.target.Target.unseen`)."""
+    """What may fail for users while every sample succeeds (`pytest_k8sha.faults.probes.target.Target.blind_spot`)."""
     has_baseline: bool = False
     """Whether a baseline was measured before the first fault. If so, existing errors do not fail a clause."""
     unrecovered: Sequence[Fault] = ()

@@ -65,11 +65,11 @@ class Target:
     verify: bool = True
     parse: Callable[[Answer], str | None] | None = None
     fresh: bool = False
-    held: bool = False
+    keep_alive: bool = False
     """HTTP: all requests use the connection that the first one opened, and fail once it has closed. This measures how a
     fault affects existing connections. Responses must state their length."""
 
-    unseen: str = ""
+    blind_spot: str = ""
     """What may fail for users while this target succeeds, and how to detect it. If set, no error rate passes."""
 
     request: bytes = field(default=b"", kw_only=True, repr=False)
@@ -142,8 +142,10 @@ class Target:
     def _validate_options(self, scheme: str) -> None:
         if self.ca and not self.ca.is_file():
             raise UsageError("the probe's CA file does not exist", value=str(self.ca))
-        if self.held and scheme not in {"http", "https"}:
-            raise UsageError("only an HTTP connection can be kept open (held=True)", value=self.url)
+        if self.keep_alive and scheme not in {"http", "https"}:
+            raise UsageError(
+                "only an HTTP connection can be kept open (keep_alive=True)", value=self.url
+            )
         if self.request and scheme not in {"grpc", "grpcs"}:
             raise UsageError(
                 "`request` applies to gRPC only", value=self.name, allowed=["grpc://…", "grpcs://…"]
@@ -216,7 +218,7 @@ class Target:
             "instance": self.instance,
             "keep": self.parse is not None,
             "fresh": self.fresh,
-            "held": self.held,
+            "held": self.keep_alive,
             "ca": str(self.ca) if self.ca else "",
             "verify": self.verify,
         }

@@ -236,7 +236,7 @@ def target(front: ServiceFrontend) -> Target:
         return Target(front.url, verify=False, instance=front.instance)
     return Target(
         front.url,
-        unseen="only connections were tried, which do not show interrupted requests: set an HTTP path in the "
+        blind_spot="only connections were tried, which do not show interrupted requests: set an HTTP path in the "
         f"annotation {PATH} of the Service, or set a time objective, such as longest <= 5s",
     )
 

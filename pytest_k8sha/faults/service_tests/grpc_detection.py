@@ -99,7 +99,7 @@ def remedy(target: Target, *, is_service: bool, timeout: float) -> str:
 
     url = base_url(target)
     health_check = replace(
-        target, url=url, headers={}, expect="", instance="", parse=None, held=False
+        target, url=url, headers={}, expect="", instance="", parse=None, keep_alive=False
     )
     if not status_of(_ask(health_check, timeout)):
         return ""

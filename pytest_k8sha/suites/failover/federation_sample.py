@@ -294,7 +294,7 @@ class _PlannedOutage(cluster_faults.SiteEngine):
         return Observation(should_answer, f"the API of {self._cluster.name} answers")
 
 
-def outage(cluster: Cluster, plan: Plan) -> cluster_faults.Losing:
+def outage(cluster: Cluster, plan: Plan) -> cluster_faults.ClusterLossExperiment:
     """Returns the experiment that takes a cluster down. Raises `NotEvaluated` if nothing can do that."""
     title = f"the loss of cluster {cluster.name}"
     folder = Path.cwd()

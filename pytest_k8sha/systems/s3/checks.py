@@ -169,8 +169,10 @@ def fresh(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
         if not store.items:
             remedy = "check whether the backup job runs, and where it writes"
             judge.failed(plan.name, seen="it holds no backup", remedy=remedy, code="no-backup")
-        elif store.skew.off > plan.max_age:
-            problem = f"the clocks are {store.skew.off:.0f} s apart, more than the objective"
+        elif store.skew.min_magnitude > plan.max_age:
+            problem = (
+                f"the clocks are {store.skew.min_magnitude:.0f} s apart, more than the objective"
+            )
             judge.inconclusive(plan.name, f"{problem}: the age cannot be determined")
         else:
             newest = store.items[-1]

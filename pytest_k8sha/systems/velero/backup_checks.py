@@ -247,8 +247,10 @@ def clock(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> Interval | None:
     # Report the value of the interval that is closest to zero.
     least = max(skew.lo, min(0.0, skew.hi))
     judge.measure("Velero's clock less the API server's", least, "s", skew.lo, skew.hi)
-    if skew.off > plan.max_age:
-        problem = f"it and the API server's are {skew.off:.0f} s apart, more than the objective"
+    if skew.min_magnitude > plan.max_age:
+        problem = (
+            f"it and the API server's are {skew.min_magnitude:.0f} s apart, more than the objective"
+        )
         judge.inconclusive(subject, f"{problem}: the age cannot be determined")
         return None
 

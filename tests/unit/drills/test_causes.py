@@ -186,7 +186,7 @@ def diagnosed(
     )
     if status:
         environment.failover = SimpleNamespace(
-            first="east", mechanism=SimpleNamespace(status=lambda: status)
+            primary="east", mechanism=SimpleNamespace(status=lambda: status)
         )
     people, steps = {"operator": "Ada", "approver": "Carla"}, [{"name": "wait", "wait": "1s"}]
     spec = DrillSpec.model_validate(

@@ -181,9 +181,9 @@ def test_expect_denied_tells_the_four_ends_apart() -> None:
         raise _error(REAL[0][0])
     with expect_denied(judge, "another", by="RBAC"):
         raise _error(REAL[4][0])
-    with expect_denied(judge, "named", by=("RBAC", "quota"), naming="compute"):
+    with expect_denied(judge, "named", by=("RBAC", "quota"), policy="compute"):
         raise _error(REAL[4][0])
-    with expect_denied(judge, "misnamed", by="quota", naming="objects"):
+    with expect_denied(judge, "misnamed", by="quota", policy="objects"):
         raise _error(REAL[4][0])
     with expect_denied(judge, "missing", by="RBAC"):
         raise _error("not found", 404, "NotFound")

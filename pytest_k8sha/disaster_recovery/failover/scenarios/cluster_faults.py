@@ -76,7 +76,7 @@ class SiteOrder(ExperimentSpec):
         return self.said
 
 
-class Losing(Experiment):
+class ClusterLossExperiment(Experiment):
     """An experiment that makes a part of a cluster fail."""
 
     engine: SiteEngine
@@ -87,7 +87,7 @@ class Losing(Experiment):
         return Fault(self.spec.title, *self.engine.span)
 
 
-def experiment(cluster: Cluster, member: Member, part: Part, folder: Path) -> Losing:
+def experiment(cluster: Cluster, member: Member, part: Part, folder: Path) -> ClusterLossExperiment:
     """Returns the experiment that makes a part of a cluster fail. ``folder`` contains the plan file.
 
     Raises `NotEvaluated` if the plan does not define an action that the fault needs.
@@ -107,7 +107,7 @@ def experiment(cluster: Cluster, member: Member, part: Part, folder: Path) -> Lo
     order = SiteOrder.model_validate(
         {"metadata": {"name": f"lose-{part.name}"}, "spec": spec, "said": part.title}
     )
-    return Losing(cluster, order, SiteEngine(cluster, part, planned, folder))
+    return ClusterLossExperiment(cluster, order, SiteEngine(cluster, part, planned, folder))
 
 
 class SiteEngine(MembersEngine):

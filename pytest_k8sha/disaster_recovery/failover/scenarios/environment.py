@@ -32,7 +32,10 @@ from pytest_k8sha.faults.probes.outage import Fault
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.failover.mechanisms.base import Mechanism, Status
-    from pytest_k8sha.disaster_recovery.failover.scenarios.cluster_faults import Losing, Part
+    from pytest_k8sha.disaster_recovery.failover.scenarios.cluster_faults import (
+        ClusterLossExperiment,
+        Part,
+    )
 
 _READY_TIMEOUT = 60.0
 """Seconds for a standby to become ready again after a fault."""
@@ -46,7 +49,7 @@ class DrillEnvironment:
 
     For example::
 
-        assert failover.mechanism.status().active == failover.first
+        assert failover.mechanism.status().active == failover.primary
     """
 
     clusters: Mapping[str, Cluster]
@@ -76,36 +79,38 @@ class DrillEnvironment:
         return self.path.parent
 
     @property
-    def first(self) -> str:
+    def primary(self) -> str:
         """The name of the primary member."""
         return self.plan.names[0]
 
     @property
-    def second(self) -> str:
+    def standby(self) -> str:
         """The name of the standby that takes over."""
         return self.plan.names[1]
 
-    def experiment(self, name: str, part: Part) -> Losing:
+    def experiment(self, name: str, part: Part) -> ClusterLossExperiment:
         """Returns the experiment that makes a part of the member ``name`` fail."""
         return cluster_faults.experiment(
             self.clusters[name], self.plan.members[name], part, self.base
         )
 
     @cached_property
-    def no_ledger(self) -> str:
+    def read_only_reason(self) -> str:
         """Why the service gets only reads; empty if it accepts writes. Raises the same as `missing_ledger`."""
-        return missing_ledger(self.plan.service, self.clusters[self.first])
+        return missing_ledger(self.plan.service, self.clusters[self.primary])
 
     def traffic(self) -> Traffic:
         """Returns the traffic of users, and of the clients that connect directly to the two members."""
-        if self.no_ledger:
-            return ReadTraffic(self.plan, self.mechanism, self.folder, self.clusters[self.first])
+        if self.read_only_reason:
+            return ReadTraffic(self.plan, self.mechanism, self.folder, self.clusters[self.primary])
         direct_urls = {
-            name: url for name in (self.first, self.second) if (url := self.plan.members[name].url)
+            name: url
+            for name in (self.primary, self.standby)
+            if (url := self.plan.members[name].url)
         }
-        return Traffic(self.plan.service, direct_urls, self.folder, self.clusters[self.first])
+        return Traffic(self.plan.service, direct_urls, self.folder, self.clusters[self.primary])
 
-    def alarm(self, part: Part) -> AbstractContextManager[AlertWatcher | None]:
+    def alert_watcher(self, part: Part) -> AbstractContextManager[AlertWatcher | None]:
         """Returns a watch on the plan's alerts. They apply only to the loss of a whole cluster."""
         alerts = self.plan.alerts
         if alerts and part is cluster_faults.CLUSTER:
@@ -113,19 +118,19 @@ class DrillEnvironment:
         return nullcontext()
 
     @contextmanager
-    def served(self) -> Iterator[Traffic]:
+    def under_traffic(self) -> Iterator[Traffic]:
         """Runs traffic, and yields once the standby is ready under that load: one that lags cannot take over.
 
-        Raises the same as `ready`.
+        Raises the same as `await_ready`.
         """
         with self._warmed_up() as traffic:
             # If the block does not complete its failback, this journal entry says how to move users back.
             patched = self.plan.mechanism.object
-            cluster = self.clusters[patched.cluster if patched else self.first]
+            cluster = self.clusters[patched.cluster if patched else self.primary]
             undo_spec = {"of": PATCH if patched else HOME, "plan": str(self.path)}
             entry = undo.begin(
                 cluster,
-                f"the users of {self.first}",
+                f"the users of {self.primary}",
                 undo_spec=undo_spec,
                 outlives_cluster=patched is None,
             )
@@ -136,36 +141,32 @@ class DrillEnvironment:
     def _warmed_up(self) -> Iterator[Traffic]:
         """Yields traffic that only the primary has served: a failover before the fault would look like split brain."""
         for _ in range(2):
-            self.ready()
+            self.await_ready()
             with self.traffic() as traffic:
-                stayed = self.mechanism.status().active == self.first
-                self.ready()
-                if stayed and self.mechanism.status().active == self.first:
+                stayed = self.mechanism.status().active == self.primary
+                self.await_ready()
+                if stayed and self.mechanism.status().active == self.primary:
                     yield traffic
                     return
 
-        self.ready()
-        problem = (
-            f"the service left {self.first} twice before any fault, so a failover cannot be tested"
-        )
-        remedy = (
-            f"see why the mechanism's health checks of {self.first} fail under the drill's traffic"
-        )
+        self.await_ready()
+        problem = f"the service left {self.primary} twice before any fault, so a failover cannot be tested"
+        remedy = f"see why the mechanism's health checks of {self.primary} fail under the drill's traffic"
         raise Inconclusive(problem, remedy=remedy)
 
-    def ready(self) -> None:
+    def await_ready(self) -> None:
         """Waits until the primary is active and a standby is ready. Fails back first if necessary.
 
         Raises `Inconclusive` on timeout: a failover from a broken state proves nothing.
         """
-        if self.mechanism.status().active != self.first:
-            self.back()
+        if self.mechanism.status().active != self.primary:
+            self.fail_back()
         try:
-            self.fit(calm=True)
+            self.await_standby(calm=True)
         except WaitTimeout as error:
             raise Inconclusive(f"a failover cannot be tested in this state: {error}") from error
 
-    def fit(self, *, calm: bool) -> None:
+    def await_standby(self, *, calm: bool) -> None:
         """Waits until a standby is ready and, with ``calm``, the failover cooldown has passed. Raises `WaitTimeout`."""
 
         def accept(status: Status) -> bool:
@@ -174,20 +175,20 @@ class DrillEnvironment:
         condition = "another member is ready to take over"
         eventually(self.mechanism.status, what=condition, timeout=_READY_TIMEOUT, accept=accept)
 
-    def back(self) -> Return:
+    def fail_back(self) -> Failback:
         """Fails back to the primary, as the function `back` does."""
         return back(self.plan, self.mechanism)
 
 
 @dataclass(frozen=True)
-class Return:
+class Failback:
     """A failback: when the accepted command was sent, and why the mechanism refused if a switch was needed instead."""
 
     fault: Fault
     refused: str = ""
 
 
-def back(plan: Plan, how: Mechanism) -> Return:
+def back(plan: Plan, how: Mechanism) -> Failback:
     """Fails back to the primary. If the mechanism refuses for ``objectives.failback`` seconds, switches instead.
 
     Raises `Inconclusive` if neither command is accepted.
@@ -217,7 +218,7 @@ def back(plan: Plan, how: Mechanism) -> Return:
         except (SwitchRefused, MechanismFailed) as second:
             raise Inconclusive(f"cannot fail back to {first}: {refusal}; {second}") from error
 
-    return Return(Fault("failback", ordered_at, clock.now()), refusal)
+    return Failback(Fault("failback", ordered_at, clock.now()), refusal)
 
 
 def home(path: Path, clusters: Mapping[str, Cluster] | None = None) -> None:

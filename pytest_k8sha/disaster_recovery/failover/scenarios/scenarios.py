@@ -30,7 +30,7 @@ from pytest_k8sha.faults.probes.outage import Fault, span
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.failover.scenarios.environment import (
         DrillEnvironment,
-        Return,
+        Failback,
     )
 
 SECOND_FAULT_RATIO = 2.0
@@ -49,21 +49,25 @@ def lose(stage: DrillEnvironment, part: Part) -> Trial:
     timeout = stage.plan.objectives.rto + stage.plan.service.timeout + _MARGIN
     loss_during_fault = None
     read_back_at = 0.0
-    experiment = stage.experiment(stage.first, part)
-    with stage.served() as traffic, stage.alarm(part) as alerts, Watch(stage.mechanism) as watch:
+    experiment = stage.experiment(stage.primary, part)
+    with (
+        stage.under_traffic() as traffic,
+        stage.alert_watcher(part) as alerts,
+        Watch(stage.mechanism) as watch,
+    ):
         with experiment.running():
             fault = traffic.measurement.mark(experiment.fault)
             _await(
                 traffic,
-                lambda: traffic.taken_over(stage.first, fault),
+                lambda: traffic.taken_over(stage.primary, fault),
                 timeout,
                 "another member serves users",
             )
-            taken_over = traffic.taken_over(stage.first, fault)
-            if stage.no_ledger:
+            taken_over = traffic.taken_over(stage.primary, fault)
+            if stage.read_only_reason:
                 read_back_at = clock.now() if taken_over else 0.0
             elif traffic.served(fault) or any(
-                ack.member == stage.second for ack in traffic.answers()
+                ack.member == stage.standby for ack in traffic.answers()
             ):
                 # Only then is there a member to read from.
                 with suppress(WaitTimeout):
@@ -73,7 +77,9 @@ def lose(stage: DrillEnvironment, part: Part) -> Trial:
             if alerts:
                 alerts.await_told(fault)
             # Later errors are caused by the restore, not by the fault.
-            restored = traffic.measurement.mark(Fault(f"{stage.first} is given back", clock.now()))
+            restored = traffic.measurement.mark(
+                Fault(f"{stage.primary} is given back", clock.now())
+            )
 
         fault.undone = restored.end = clock.now()
         watch.end()
@@ -101,17 +107,17 @@ def lose(stage: DrillEnvironment, part: Part) -> Trial:
     }
     unnoticed = not trial.affected_users(until=restored.start)
     harmless = unnoticed or trial.recovery().hi <= stage.plan.objectives.rto
-    if stage.no_ledger:  # members may share the reads, so others may serve too
-        stayed = not taken_over and stage.first in serving
+    if stage.read_only_reason:  # members may share the reads, so others may serve too
+        stayed = not taken_over and stage.primary in serving
     else:
-        stayed = serving <= {stage.first}
+        stayed = serving <= {stage.primary}
 
     if part is not SERVERS and harmless and trial.by_status and (stayed or unnoticed):
-        problem = f"{part.title}: the responses do not show that users left {stage.first}"
+        problem = f"{part.title}: the responses do not show that users left {stage.primary}"
         raise Inconclusive(problem, remedy=NAME_THE_MEMBER)
 
     if part is not SERVERS and stayed and harmless:
-        message = f"{part.title}: {stage.first} kept serving users, so no failover was tested"
+        message = f"{part.title}: {stage.primary} kept serving users, so no failover was tested"
         raise Inconclusive(
             message, remedy="make the plan's fault affect the path that user requests take"
         )
@@ -124,11 +130,11 @@ def planned_switch(stage: DrillEnvironment, action: str) -> Trial:
     Traffic continues after the allowed pause, to reveal users who were not moved.
     """
     pause = stage.plan.objectives.pause
-    share = stage.plan.members[stage.first].weight
+    share = stage.plan.members[stage.primary].weight
     mechanism = stage.mechanism
     command: Callable[[str], None] = mechanism.switch if action == "switch" else mechanism.drain
-    member = stage.second if action == "switch" else stage.first
-    with stage.served() as traffic:
+    member = stage.standby if action == "switch" else stage.primary
+    with stage.under_traffic() as traffic:
         with traffic.measurement.fault(f"{action} is ordered") as mark:
             answer = _send_command(command, member)
         _await_responses(
@@ -144,20 +150,22 @@ def planned_switch(stage: DrillEnvironment, action: str) -> Trial:
 def refuse(stage: DrillEnvironment) -> Trial:
     """Stops the standby's API servers, and requests a switchover to it."""
     timeout = stage.plan.objectives.pause + stage.plan.service.timeout + _MARGIN
-    experiment = stage.experiment(stage.second, SERVERS)
-    with stage.served() as traffic:
+    experiment = stage.experiment(stage.standby, SERVERS)
+    with stage.under_traffic() as traffic:
         with experiment.running() as live:
             with traffic.measurement.fault(
-                f"{stage.second}, which is sick, is ordered to serve"
+                f"{stage.standby}, which is sick, is ordered to serve"
             ) as mark:
-                answer = _send_command(stage.mechanism.switch, stage.second)
+                answer = _send_command(stage.mechanism.switch, stage.standby)
 
             if "refused" not in answer:  # the switchover may be in progress
                 live.hold(stage.plan.objectives.pause)
 
             _await(traffic, lambda: traffic.served(mark.fault), timeout, "users are served")
             # Later errors are caused by the restore, not by the switchover.
-            restored = traffic.measurement.mark(Fault(f"{stage.second} is given back", clock.now()))
+            restored = traffic.measurement.mark(
+                Fault(f"{stage.standby} is given back", clock.now())
+            )
 
         restored.end = clock.now()
         failback = _fail_back(stage, traffic)
@@ -174,14 +182,14 @@ def flap(stage: DrillEnvironment) -> Trial:
     """
     objectives = stage.plan.objectives
     timeout = objectives.rto + stage.plan.service.timeout + _MARGIN
-    first_loss = stage.experiment(stage.first, PATH)
-    second_loss = stage.experiment(stage.second, PATH)
-    with stage.served() as traffic:
+    first_loss = stage.experiment(stage.primary, PATH)
+    second_loss = stage.experiment(stage.standby, PATH)
+    with stage.under_traffic() as traffic:
         with first_loss.running():
             fault = traffic.measurement.mark(first_loss.fault)
             _await(traffic, lambda: traffic.served(fault), timeout, "users are served again")
 
-        takeover = _first_write(traffic, stage.second, fault)
+        takeover = _first_write(traffic, stage.standby, fault)
         ratio = 0.0
         # Without a ready standby, no cooldown is needed to stay.
         if takeover and _standby_ready(stage):
@@ -192,7 +200,7 @@ def flap(stage: DrillEnvironment) -> Trial:
                 hold = min(SECOND_FAULT_RATIO * took, max(0.0, left - _MARGIN))
                 goal = "the primary writes again"  # a timeout is the expected outcome
                 _await(
-                    traffic, lambda: _first_write(traffic, stage.first, second_fault), hold, goal
+                    traffic, lambda: _first_write(traffic, stage.primary, second_fault), hold, goal
                 )
                 ratio = (clock.now() - second_fault.start) / took
 
@@ -225,7 +233,7 @@ def _send_command(command: Callable[[str], None], member: str) -> dict[str, Any]
 
 def _standby_ready(environment: DrillEnvironment) -> bool:
     try:
-        environment.fit(calm=False)
+        environment.await_standby(calm=False)
     except WaitTimeout:
         return False
     return True
@@ -239,12 +247,12 @@ def _first_write(traffic: Traffic, member: str, since: Fault) -> float:
     )
 
 
-def _fail_back(environment: DrillEnvironment, traffic: Traffic) -> Return | None:
+def _fail_back(environment: DrillEnvironment, traffic: Traffic) -> Failback | None:
     """Fails back under the same traffic, which then continues briefly."""
     failback = None
     began = clock.now()
-    if environment.mechanism.status().active != environment.first:
-        failback = environment.back()
+    if environment.mechanism.status().active != environment.primary:
+        failback = environment.fail_back()
         began = clock.now()
         traffic.measurement.mark(failback.fault)
         timeout = environment.plan.objectives.pause + _MARGIN
@@ -275,8 +283,8 @@ def _collect_trial(
     stage: DrillEnvironment, traffic: Traffic, title: str, cut: float = inf, **details: Any
 ) -> Trial:
     """Collects the observations after the traffic has ended. ``cut`` is when the primary's partition ended, if any."""
-    first = stage.first
-    second = stage.second
+    first = stage.primary
+    second = stage.standby
     faults = traffic.probe.faults
     reads = traffic.probe.outage()
     writes = traffic.write_outage()
@@ -290,7 +298,11 @@ def _collect_trial(
     acks = {name: group.acks() for name, group in traffic.sorts.items()} | {
         "users": traffic.answers()
     }
-    details |= {"no_ledger": stage.no_ledger, "by_status": traffic.by_status, "rate": traffic.rate}
+    details |= {
+        "no_ledger": stage.read_only_reason,
+        "by_status": traffic.by_status,
+        "rate": traffic.rate,
+    }
     summary = probes_summary.summary(traffic.probe, reads, title)
     late = _late_responses(stage, traffic, return_time(first, acks, details.get("returned")), cut)
     return Trial(
@@ -320,7 +332,7 @@ def _late_responses(
     """
     users = traffic.answers()
     late = {}
-    terms = (stage.first, 0.0, failback_at, cut), (stage.second, failback_at, inf, inf)
+    terms = (stage.primary, 0.0, failback_at, cut), (stage.standby, failback_at, inf, inf)
     for demoted, since, until, reachable_until in terms:
         takeover = min(
             (a.settled for a in users if a.member != demoted and since < a.invoked < until),

@@ -16,7 +16,7 @@ from pytest_k8sha.faults.probes.sample import Outcome
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.failover.scenarios.alert_watch import AlertWatcher
-    from pytest_k8sha.disaster_recovery.failover.scenarios.environment import Return
+    from pytest_k8sha.disaster_recovery.failover.scenarios.environment import Failback
     from pytest_k8sha.disaster_recovery.failover.scenarios.mechanism_watch import Watch
     from pytest_k8sha.faults.chaos.experiment import Report
     from pytest_k8sha.faults.probes.data_loss.loss import Loss
@@ -47,7 +47,7 @@ class Trial:
     """The mechanism's reason for refusing the command under test."""
     failed: str = ""
     """Why it is unknown whether the command was accepted."""
-    returned: Return | None = None
+    returned: Failback | None = None
     """The failback; None if the primary stayed active."""
     late: dict[str, int] = field(default_factory=dict)
     """For each member that lost the write role, the number of responses to direct writes sent to it afterwards."""
@@ -153,7 +153,7 @@ class Trial:
 
 
 def return_time(
-    first: str, acks: Mapping[str, list[AcknowledgedWrite]], back: Return | None
+    first: str, acks: Mapping[str, list[AcknowledgedWrite]], back: Failback | None
 ) -> float:
     """Returns when the failback was requested, or when the primary resumed writing, for a mechanism that fails back
     automatically; infinity if neither happened.

@@ -300,7 +300,7 @@ def check_agent_replacement(
         direct: list[Probe] = []
         if _has_route(node, allowed):
             denied_target = Target(denied.url)
-            for target in (Target(allowed.url), Target(allowed.url, held=True)):
+            for target in (Target(allowed.url), Target(allowed.url, keep_alive=True)):
                 probe = measurement.add_probe(_probe(cluster, target, threshold))
                 direct.append(probe)
         else:

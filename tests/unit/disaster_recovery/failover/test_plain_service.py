@@ -56,8 +56,8 @@ def environment(shop: Shop) -> Iterator[Any]:
 def test_one_put_shows_that_there_is_no_ledger(shop: Shop, environment: Any, status: int) -> None:
     """Also where every request gets 200. Nothing stays in the journal, and a plan that requires a ledger is refused."""
     shop.put, drill = status, environment()
-    assert drill.no_ledger.startswith(f"a PUT returned {status}")
-    assert environment(ledger=False).no_ledger
+    assert drill.read_only_reason.startswith(f"a PUT returned {status}")
+    assert environment(ledger=False).read_only_reason
     assert shop.methods["PUT"] == 1
     with pytest.raises(Inconclusive, match="ledger: true, but a PUT"):
         environment(ledger=True).traffic()

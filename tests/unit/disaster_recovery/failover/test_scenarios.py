@@ -125,7 +125,7 @@ class Square(DrillEnvironment):
     def experiment(self, name: str, part: cluster_faults.Part) -> Any:  # noqa: ARG002 - as the stage has it
         return self.losses[name]
 
-    def alarm(self, part: cluster_faults.Part) -> Any:  # noqa: ARG002
+    def alert_watcher(self, part: cluster_faults.Part) -> Any:  # noqa: ARG002
         return nullcontext()
 
 
@@ -453,7 +453,7 @@ def test_a_member_without_a_successor_proves_no_calm(
     def never() -> None:
         raise AssertionError("west was cut off as well")
 
-    monkeypatch.setattr(square, "fit", fit)
+    monkeypatch.setattr(square, "await_standby", fit)
     square.losses = {
         "east": Losing(lambda: town.switch("west"), lambda: None),
         "west": Losing(never, never),
@@ -570,6 +570,6 @@ def test_a_failover_during_the_warm_up_is_no_part_of_the_trial(
 
     monkeypatch.setattr(square, "traffic", traffic)
     with pytest.raises(Inconclusive, match="left east twice") if failovers == 2 else nullcontext():
-        with square.served() as users:
+        with square.under_traffic() as users:
             assert {ack.member for ack in users.answers()} == {"east"}
     assert town.serving == "east"

@@ -15,7 +15,7 @@ from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.failover.http_server import Response, Server
 from pytest_k8sha.disaster_recovery.failover.plan import Objectives
-from pytest_k8sha.disaster_recovery.failover.scenarios.environment import Return
+from pytest_k8sha.disaster_recovery.failover.scenarios.environment import Failback
 from pytest_k8sha.disaster_recovery.failover.scenarios.mechanism_watch import Look, Watch
 from pytest_k8sha.disaster_recovery.failover.scenarios.scenarios import SECOND_FAULT_RATIO, Trial
 from pytest_k8sha.disaster_recovery.failover.scenarios.traffic import Store, Writes
@@ -214,7 +214,7 @@ def test_fencing_is_proved_by_answers_alone(tmp_path: Path) -> None:
 def test_an_unprobed_member_may_be_a_second_writer() -> None:
     """At the failover it is the first member, at the failback the second; a member that goes on writing then is
     found."""
-    back = Return(Fault("failback", 60.0, 61.0))
+    back = Failback(Fault("failback", 60.0, 61.0))
     whole = [("east", 0, LOST), ("west", 12, 60), ("east", 62, 120)]
 
     def message(late: dict[str, int], *others: AcknowledgedWrite) -> tuple[Verdict, str]:
@@ -281,7 +281,7 @@ def test_a_return_by_itself_is_no_second_writer() -> None:
     alone = [("east", 0, LOST), ("west", 12, 60), ("east", 60, 120)]
 
     def message(
-        judged: Any, *others: AcknowledgedWrite, back: Return | None = None, **more: Any
+        judged: Any, *others: AcknowledgedWrite, back: Failback | None = None, **more: Any
     ) -> tuple[Verdict, Any]:
         seen = trial(*alone, returned=back, late={"east": 9, "west": 9}, **more)
         seen.acks["clients beside somebody"] = list(others)
@@ -297,7 +297,7 @@ def test_a_return_by_itself_is_no_second_writer() -> None:
         result = message(service_failover.one_writer, AcknowledgedWrite(member, at, at + 0.01))
         assert result == (Verdict.FAILED, ["split-brain"]), at
     # The mechanism said that west serves, and was ordered home, when east had written for a moment.
-    order = Return(Fault("failback", 60.0, 60.1))
+    order = Failback(Fault("failback", 60.0, 60.1))
     assert (
         message(service_failover.one_writer, AcknowledgedWrite("east", 59.93, 59.97), back=order)[0]
         is Verdict.FAILED
@@ -392,7 +392,7 @@ def test_only_a_refusal_keeps_users_from_a_sick_cluster() -> None:
 def test_moved_users_are_counted_after_the_pause() -> None:
     """Until then any user may wait for the switch, and after the failback no user has to be elsewhere. A share of the
     reads is the first member's by the plan."""
-    back = Return(Fault("failback", 60.0, 61.0))
+    back = Failback(Fault("failback", 60.0, 61.0))
 
     def judged(*turns_: tuple[str, float, float], reads: str = "west", **more: Any) -> Judge:
         seen = trial(("east", 0, LOST), *turns_, **more)
@@ -405,7 +405,7 @@ def test_moved_users_are_counted_after_the_pause() -> None:
     assert detection.failures(unmoved) == [("users", "readers-not-switched")]
     assert "299" in unmoved.conclude()[1]
     assert judged(*good, returned=back, reads="east", shared=True).conclude()[0] is Verdict.PASSED
-    soon = Return(Fault("failback", 15.0, 16.0))
+    soon = Failback(Fault("failback", 15.0, 16.0))
     verdict_, reason = judged(("west", 12, 15), ("east", 15, 120), returned=soon).conclude()
     assert verdict_ is Verdict.INCONCLUSIVE
     assert "between the pause of 20 s and the failback" in reason

@@ -60,7 +60,7 @@ def test_a_held_connection_is_not_opened_again(server: Server) -> None:
     """Every request goes over one connection. An answer that comes too late is not taken for the next one; once the
     connection has ended every request fails, while new connections are served."""
     url = f"http://127.0.0.1:{server.server_address[1]}/"
-    with availability(Target(url, instance="body", held=True), rate=50, timeout=1) as probe:
+    with availability(Target(url, instance="body", keep_alive=True), rate=50, timeout=1) as probe:
         soon(lambda: len(probe.samples()) > 10)
         server.slow = 1.5
         soon(lambda: any(s.outcome is Outcome.TIMEOUT for s in probe.samples()))
@@ -80,4 +80,4 @@ def test_a_held_connection_is_not_opened_again(server: Server) -> None:
 def test_only_http_is_held() -> None:
     """Refused when it is ordered, not when the probe runs."""
     with pytest.raises(UsageError, match="held"):
-        Target("tcp://127.0.0.1:80", held=True)
+        Target("tcp://127.0.0.1:80", keep_alive=True)
