@@ -10,6 +10,7 @@ from dataclasses import replace
 from functools import cached_property
 from importlib import import_module
 from operator import attrgetter
+from types import SimpleNamespace
 from typing import Any
 
 from pytest_k8sha._compat.deprecation import warn
@@ -236,6 +237,15 @@ def rule_with_scope(rule: Any, applied: Any, scope: Any) -> Any:
 def rule_with_substitutions(rule: Any, applied: Any, substituted: Any) -> Any:
     """The rule does not read the scope."""
     return rule(_current("rules.lint.whole_set").WholeSet(applied, None, substituted))
+
+
+def sender(
+    init: Any, self: Any, target: Any, *, period: float, timeout: float, out: Any, keep: bool
+) -> None:
+    if not hasattr(target, "send"):
+        warn("a probe client's ask", "send")
+        target = SimpleNamespace(send=target.ask)
+    init(self, target, period=period, timeout=timeout, out=out, keep=keep)
 
 
 def patch_rehearsal(init: Any, self: Any, cluster: Any, journal: Any, earlier: Any = None) -> None:

@@ -148,6 +148,23 @@ MEMBERS = {
         "DrillEnvironment.back": "fail_back",
     },
     "faults.probes.interval": {"Interval.off": "min_magnitude"},
+    "faults.probes.clients.protocols": {
+        "DnsClient.ask": "send",
+        "TcpClient.ask": "send",
+        "HttpClient.ask": "send",
+    },
+    "faults.probes.clients.keepalive": {
+        "KeepAliveClient.ask": "send",
+        "PipelinedConnection.ask": "send",
+    },
+    "faults.probes.clients.apicalls": {"ApiProbeClient.ask": "send"},
+    "faults.probes.sender": {
+        "Sender.__init__": ":sender",
+        "ProbeClient.ask": "send",
+        "WithStandby.ask": "send",
+    },
+    "faults.probes.clients.grpc_client": {"GrpcClient.ask": "send"},
+    "faults.probes.clients.pod_client": {"PodProbeClient.ask": "send"},
 }
 """By current module: each earlier member, and its current name or an adapter. That is ``:NAME`` in
 `pytest_k8sha._compat.calls`, or ``MODULE:NAME`` in another module of this package. If the member or function still

@@ -398,6 +398,11 @@ NAMES = {
         "serve": "plugin.activation:serve",
         "spread": "use_worksteal",
     },
+    "faults.probes.clients.protocols": {
+        "Port": "TcpClient",
+        "Names": "DnsClient",
+        "Web": "HttpClient",
+    },
     "faults.probes.cluster_health.control_plane": {
         "FRESH": "MAX_LEASE_AGE",
         "LISTED": "LISTING_TIMEOUT",
@@ -410,13 +415,22 @@ NAMES = {
     },
     "faults.probes.data_loss.writes": {"Outcome": "WriteOutcome"},
     "faults.probes.measured_duration": {"Spell": "MeasuredDuration"},
+    "faults.probes.clients.apicalls": {"Calls": "ApiProbeClient"},
+    "faults.probes.clients.keepalive": {"Line": "PipelinedConnection", "Held": "KeepAliveClient"},
     "faults.probes.clients.pod_client": {
         "AGAIN": "RECONNECT_DELAY",
         "Errands": "PodProbeClient",
         "PACE": "TUNNEL_RATE",
         "Way": "AgentTunnel",
     },
-    "faults.probes.clients.pod_requests": {"NO": "TARGET_ERRORS"},
+    "faults.probes.clients.pod_requests": {
+        "Dialled": "PodRequest",
+        "Question": "DnsRequest",
+        "Relayed": "RelayedHttpRequest",
+        "Page": "HttpRequest",
+        "Door": "TcpRequest",
+        "NO": "TARGET_ERRORS",
+    },
     "faults.probes.data_loss.split_brain": {
         "Taken": "AcknowledgedWrite",
         "rivals": "find_split_brain",
@@ -429,6 +443,7 @@ NAMES = {
         "LAST": "FINAL_POLL_TIMEOUT",
         "PodSeen": "PodState",
     },
+    "faults.probes.sender": {"asker": "client_for", "Asker": "ProbeClient"},
     "faults.probes.thresholds": {"young": "check_age"},
     "faults.probes.traffic": {
         "AT_ONCE": "MAX_PARALLEL_STARTS",

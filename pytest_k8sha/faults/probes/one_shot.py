@@ -12,7 +12,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ConnectionDisabled
 from pytest_k8sha.faults.probes.clients.protocols import Result, failure
 from pytest_k8sha.faults.probes.sample import Outcome
-from pytest_k8sha.faults.probes.sender import asker
+from pytest_k8sha.faults.probes.sender import client_for
 
 TIMEOUT = 10.0
 """Timeout in seconds for one request: long enough to tell a slow target from an unresponsive one."""
@@ -51,13 +51,13 @@ def ask(
     """
 
     async def query_target(request: Mapping[str, Any]) -> Replies:
-        client = asker(request)
+        client = client_for(request)
         replies = Replies()
         for _ in range(times):
             began = clock.now()
             try:
                 async with asyncio.timeout(timeout):
-                    result = await client.ask(secrets.token_hex(6))
+                    result = await client.send(secrets.token_hex(6))
             except ConnectionDisabled:
                 raise  # it says nothing about the target
             except Exception as error:  # noqa: BLE001 - each client has its own errors; the reply names it

@@ -26,8 +26,14 @@ from typing import Any, Protocol
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.runtime import descriptors, processes
-from pytest_k8sha.faults.probes.clients.keepalive import Held
-from pytest_k8sha.faults.probes.clients.protocols import Names, Port, Result, Web, failure
+from pytest_k8sha.faults.probes.clients.keepalive import KeepAliveClient
+from pytest_k8sha.faults.probes.clients.protocols import (
+    DnsClient,
+    HttpClient,
+    Result,
+    TcpClient,
+    failure,
+)
 from pytest_k8sha.faults.probes.sample import Outcome
 
 OWNER_GONE = "owner gone"
@@ -35,10 +41,10 @@ HEAD_START = 0.02
 """Seconds between the start of the loop and the first request."""
 
 
-class Asker(Protocol):
+class ProbeClient(Protocol):
     """A client for one kind of target."""
 
-    async def ask(self, nonce: str) -> Result: ...
+    async def send(self, nonce: str) -> Result: ...
 
 
 class WithStandby:
@@ -47,32 +53,32 @@ class WithStandby:
 
     def __init__(self, order: Mapping[str, Any]) -> None:
         self._order = order
-        self._primary = asker({**order, "standby": None})
-        self._standby = asker({**order, **order["standby"], "standby": None})
+        self._primary = client_for({**order, "standby": None})
+        self._standby = client_for({**order, **order["standby"], "standby": None})
 
-    async def ask(self, nonce: str) -> Result:
+    async def send(self, nonce: str) -> Result:
         with suppress(OSError):  # TimeoutError is one
             async with asyncio.timeout(self._order["timeout"] / 2):
-                result = await self._primary.ask(nonce)
+                result = await self._primary.send(nonce)
             if result.outcome is not Outcome.RESET:
                 return replace(result, instance=self._order["cluster"])
 
-        return replace(await self._standby.ask(nonce), instance=self._order["standby"]["cluster"])
+        return replace(await self._standby.send(nonce), instance=self._order["standby"]["cluster"])
 
 
-def asker(order: Mapping[str, Any]) -> Asker:
+def client_for(order: Mapping[str, Any]) -> ProbeClient:
     """Returns the client for a target, given as the plain data of `pytest_k8sha.faults.probes.target.Target.opened`."""
-    kinds: dict[str, Callable[[Mapping[str, Any]], Asker]] = {
-        "http": Web,
-        "https": Web,
-        "tcp": Port,
-        "dns": Names,
+    kinds: dict[str, Callable[[Mapping[str, Any]], ProbeClient]] = {
+        "http": HttpClient,
+        "https": HttpClient,
+        "tcp": TcpClient,
+        "dns": DnsClient,
     }
     if order["kind"] == "api":
         # Here, since it imports the Kubernetes client.
-        from pytest_k8sha.faults.probes.clients.apicalls import Calls
+        from pytest_k8sha.faults.probes.clients.apicalls import ApiProbeClient
 
-        return Calls(order)
+        return ApiProbeClient(order)
 
     if order["kind"] == "pod":
         from pytest_k8sha.faults.probes.clients.pod_client import PodProbeClient  # as above
@@ -81,7 +87,7 @@ def asker(order: Mapping[str, Any]) -> Asker:
     if order.get("standby"):
         return WithStandby(order)
     if order.get("held"):
-        return Held(order)
+        return KeepAliveClient(order)
 
     if order["kind"] in {"grpc", "grpcs"}:
         from pytest_k8sha.faults.probes.clients.grpc_client import GrpcClient  # it imports hpack
@@ -129,7 +135,7 @@ class Sender:
     """Sends requests on a fixed schedule. ``period`` and ``timeout`` are in seconds."""
 
     def __init__(
-        self, target: Asker, *, period: float, timeout: float, out: Lines, keep: bool
+        self, target: ProbeClient, *, period: float, timeout: float, out: Lines, keep: bool
     ) -> None:
         self._target = target
         self._period = period
@@ -236,7 +242,7 @@ class Sender:
 
         try:
             async with asyncio.timeout(self._timeout):
-                result = await self._target.ask(nonce)
+                result = await self._target.send(nonce)
         except Exception as error:  # noqa: BLE001 - each client has its own errors; the sample names it
             result = failure(error)
 
@@ -261,7 +267,7 @@ def main(order_file: str, pipe: str) -> int:
     processes.raise_priority()
     sys.setswitchinterval(0.001)  # the longest time that another thread may delay the event loop
     out = os.open(config["samples"], os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
-    client = asker(target)
+    client = client_for(target)
     gc.collect()
     gc.freeze()  # keeps the collector from scanning these objects while samples are due
 

@@ -18,7 +18,7 @@ from pytest_k8sha.core.errors import K8shaError, NotEvaluated
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.network.addresses import join_host_port
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.probes.clients.pod_requests import Relayed
+from pytest_k8sha.faults.probes.clients.pod_requests import RelayedHttpRequest
 from pytest_k8sha.faults.probes.clients.protocols import Result
 from pytest_k8sha.faults.probes.one_shot import TIMEOUT, Replies, Reply
 from pytest_k8sha.faults.probes.sample import Outcome
@@ -188,7 +188,8 @@ def _ask_by_http(agent: Agent, services: Sequence[ServicePlan]) -> list[Answer]:
     itself = Target(f"http://127.0.0.1:{escape_pods.PORT}/hostname", expect=agent.pod.name)
     plain_targets = [*(service.target for service in services), itself]
     targets = [
-        Relayed({**target.describe(), "agent": escape_pods.PORT}) for target in plain_targets
+        RelayedHttpRequest({**target.describe(), "agent": escape_pods.PORT})
+        for target in plain_targets
     ]
 
     def proxy_responds() -> bool:
@@ -215,7 +216,7 @@ def _ask_by_http(agent: Agent, services: Sequence[ServicePlan]) -> list[Answer]:
     ]
 
 
-def _result_of(target: Relayed, marker: str, lane: Lane) -> Result:
+def _result_of(target: RelayedHttpRequest, marker: str, lane: Lane) -> Result:
     if lane.problem:
         return Result(Outcome.MISSED, detail=lane.problem)
     if lane.answered is None:

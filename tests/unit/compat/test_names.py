@@ -38,6 +38,7 @@ DELEGATES = {"JournalledFaults": "pytest_k8sha.clusters.providers.base:Faults"}
 """Classes whose `__getattr__` passes on the methods of a protocol."""
 
 OPTIONAL = {
+    "ProbeClient.send": "`Sender` calls `ask` of a client that lacks it",
     "RunningTest.check": "only a method of `Cluster` that came later passes `optional`",
     "RunningTest.break_calls": "only the method of `Cluster` with this name, which came with it, calls it",
     "RunningTest.observe_calls": "the same",

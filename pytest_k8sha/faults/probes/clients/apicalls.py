@@ -62,7 +62,7 @@ def client_of(order: Mapping[str, Any], *, namespaces: set[str]) -> Client:
     return Client(shared, guard=guard, private=private, headers=context.impersonation, who="probe")
 
 
-class Calls:
+class ApiProbeClient:
     """Sends a probe's API requests. ``order`` holds a kubeconfig, the uids that a read may return, and the objects to
     write to in turn."""
 
@@ -77,7 +77,7 @@ class Calls:
         threads = math.ceil(order["rate"] * self._timeout * 4) + 8
         self._threads = ThreadPoolExecutor(min(MOST_THREADS, threads))
 
-    async def ask(self, nonce: str) -> Result:
+    async def send(self, nonce: str) -> Result:
         """Sends one request of the probe, and returns its result."""
         self._turn += 1
         return await asyncio.get_running_loop().run_in_executor(

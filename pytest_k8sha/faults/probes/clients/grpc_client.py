@@ -40,7 +40,7 @@ class GrpcClient:
             self._tls = tls_context(order)
             self._tls.set_alpn_protocols(["h2"])
 
-    async def ask(self, nonce: str) -> Result:  # noqa: ARG002 - a serialized request has no place for it
+    async def send(self, nonce: str) -> Result:  # noqa: ARG002 - a serialized request has no place for it
         response = await http2_request.send(self._address, self._request, self._tls)
 
         code = response.headers.get(b"grpc-status")

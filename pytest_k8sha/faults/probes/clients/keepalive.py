@@ -6,12 +6,12 @@ import asyncio
 from collections import deque
 
 from pytest_k8sha.clusters.kube.streaming.http_response import length
-from pytest_k8sha.faults.probes.clients.protocols import Result, Web
+from pytest_k8sha.faults.probes.clients.protocols import HttpClient, Result
 
 ENDED = "the keep-alive connection was closed"
 
 
-class Line(asyncio.Protocol):
+class PipelinedConnection(asyncio.Protocol):
     """One connection with pipelined requests. Responses arrive in order (RFC 9112, section 9.3.2), so the response to a
     request that timed out is not mistaken for the next one."""
 
@@ -30,7 +30,7 @@ class Line(asyncio.Protocol):
         """Whether the connection is open and no response is outstanding, even to a request that timed out."""
         return not (self._ended or self._waiting)
 
-    def ask(self, request: bytes) -> asyncio.Future[bytes]:
+    def send(self, request: bytes) -> asyncio.Future[bytes]:
         """Returns a future of the response. Raises ConnectionResetError if the connection has closed."""
         if self._ended or self._transport is None:
             raise ConnectionResetError(ENDED)
@@ -57,25 +57,25 @@ class Line(asyncio.Protocol):
                 response.set_exception(ConnectionResetError(ENDED))
 
 
-class Held(Web):
-    """Like `Web`, but over one connection. Connecting is retried only until it first succeeds."""
+class KeepAliveClient(HttpClient):
+    """Like `HttpClient`, but over one connection. Connecting is retried only until it first succeeds."""
 
     CONNECTION = "keep-alive"
-    _line: asyncio.Task[Line] | None = None
+    _line: asyncio.Task[PipelinedConnection] | None = None
 
-    async def ask(self, nonce: str) -> Result:
+    async def send(self, nonce: str) -> Result:
         if self._line is None or (self._line.done() and self._line.exception()):
             self._line = asyncio.create_task(self._open())
         # A timeout must not cancel the connection of other requests.
         line = await asyncio.shield(self._line)
-        return self._answered(nonce, await line.ask(self._asked(nonce)), complete=True)
+        return self._answered(nonce, await line.send(self._asked(nonce)), complete=True)
 
-    async def _open(self) -> Line:
+    async def _open(self) -> PipelinedConnection:
         host = (await self._address.hosts())[0]
         port = self._address.port
         name = self._address.host if self._tls else None
         loop = asyncio.get_running_loop()
         _, line = await loop.create_connection(
-            Line, host, port, ssl=self._tls, server_hostname=name
+            PipelinedConnection, host, port, ssl=self._tls, server_hostname=name
         )
         return line

@@ -27,8 +27,8 @@ from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.runtime import descriptors
 from pytest_k8sha.core.runtime.unexpected_errors import describe_unexpected
 from pytest_k8sha.faults.probes.clients.apicalls import client_of
-from pytest_k8sha.faults.probes.clients.keepalive import Line
-from pytest_k8sha.faults.probes.clients.pod_requests import KINDS, Dialled
+from pytest_k8sha.faults.probes.clients.keepalive import PipelinedConnection
+from pytest_k8sha.faults.probes.clients.pod_requests import KINDS, PodRequest
 from pytest_k8sha.faults.probes.clients.protocols import Result
 from pytest_k8sha.faults.probes.sample import Outcome
 from pytest_k8sha.rules.tenancy.network.probing.agnhost import dialled
@@ -54,11 +54,11 @@ class AgentTunnel:
         self.trouble = "it is being opened"
         self._connect = connect
         self._loop = asyncio.get_running_loop()
-        self._lines: list[Line] = []
+        self._lines: list[PipelinedConnection] = []
         self._wake_writer, self._wake_reader = socket.socketpair()
         threading.Thread(target=self._maintain, name="k8sha-way", daemon=True).start()
 
-    def line(self) -> Line | None:
+    def line(self) -> PipelinedConnection | None:
         """Returns an idle connection to the agent, or None."""
         return next((line for line in self._lines if line.idle), None)
 
@@ -82,7 +82,7 @@ class AgentTunnel:
         from websocket import WebSocketException  # loaded by now, and slow to import
 
         out: deque[tuple[int, bytes]] = deque()
-        lines = [Line() for _ in range(forward.lanes)]
+        lines = [PipelinedConnection() for _ in range(forward.lanes)]
         readers: list[Any] = [forward, self._wake_reader]
         self._loop.call_soon_threadsafe(self._opened, lines, out)
         try:
@@ -103,7 +103,7 @@ class AgentTunnel:
             return str(error)
         return "the connection was closed"
 
-    def _opened(self, lines: list[Line], out: deque[tuple[int, bytes]]) -> None:
+    def _opened(self, lines: list[PipelinedConnection], out: deque[tuple[int, bytes]]) -> None:
         for lane, line in enumerate(lines):
             line.connection_made(_Lane(lane, out, self._wake_writer))
         self._lines = lines
@@ -117,7 +117,7 @@ class AgentTunnel:
 
 
 class _Lane(asyncio.Transport):
-    """The transport that a `Line` writes to."""
+    """The transport that a `PipelinedConnection` writes to."""
 
     def __init__(
         self, lane: int, out: deque[tuple[int, bytes]], wake_writer: socket.socket
@@ -135,10 +135,10 @@ class _Lane(asyncio.Transport):
 class _Ping:
     """A request that the agent answers itself, immediately. ``seen`` is when the response arrived; None until then."""
 
-    def __init__(self, line: Line | None) -> None:
+    def __init__(self, line: PipelinedConnection | None) -> None:
         self.seen: float | None = None
         if line is not None:
-            line.ask(_get("/hostname")).add_done_callback(self._answered)
+            line.send(_get("/hostname")).add_done_callback(self._answered)
 
     def _answered(self, answer: asyncio.Future[bytes]) -> None:
         if not answer.cancelled() and answer.exception() is None:
@@ -153,10 +153,10 @@ class PodProbeClient:
         self._connect = partial(Forward, client, order["pod"], order["namespace"], order["agent"])
         self._rate = float(order["rate"])
         self._timeout = float(order["timeout"])
-        self._target: Dialled = KINDS[order["asks"]](order)
+        self._target: PodRequest = KINDS[order["asks"]](order)
         self._tunnels: list[AgentTunnel] = []
 
-    async def ask(self, nonce: str) -> Result:
+    async def send(self, nonce: str) -> Result:
         """Has the agent send one request, and returns its result. The caller cancels this call at the timeout."""
         if not self._tunnels:
             self._tunnels = [
@@ -173,7 +173,7 @@ class PodProbeClient:
         begun = clock.now()
         ping_before = _Ping(line)
         ping_after = _Ping(None)
-        answer = line.ask(_get(self._target.errand(nonce)))
+        answer = line.send(_get(self._target.errand(nonce)))
         try:
             done, _ = await asyncio.wait({answer}, timeout=self._timeout * (1 - SLACK))
             if not done:
@@ -192,7 +192,7 @@ class PodProbeClient:
                 detail="no answer, and the tunnel to the pod was also slow or unresponsive",
             )
 
-    def _idle_line(self) -> Line | None:
+    def _idle_line(self) -> PipelinedConnection | None:
         return next((line for tunnel in self._tunnels if (line := tunnel.line())), None)
 
     def _parse_report(self, nonce: str, data: bytes) -> Result:

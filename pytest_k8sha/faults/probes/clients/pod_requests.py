@@ -5,8 +5,8 @@ datagram. So a TCP port gets an HTTP request too: any response, or any end of th
 (``test/images/agnhost/netexec/netexec.go``, and the errors of Go's ``net/http``). A name server gets its query as a
 datagram. The response comes back as JSON, which hides bytes that are not UTF-8.
 
-``no-snat-test-proxy``, from the same image, sends HTTP or HTTPS requests and reports the status (`Relayed`). It reuses
-connections, which a probe must not do, so it is only for single requests.
+``no-snat-test-proxy``, from the same image, sends HTTP or HTTPS requests and reports the status (`RelayedHttpRequest`).
+It reuses connections, which a probe must not do, so it is only for single requests.
 """
 
 from __future__ import annotations
@@ -16,7 +16,13 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Protocol
 from urllib.parse import quote
 
-from pytest_k8sha.faults.probes.clients.protocols import NONCE, Names, Result, Web, refusal
+from pytest_k8sha.faults.probes.clients.protocols import (
+    NONCE,
+    DnsClient,
+    HttpClient,
+    Result,
+    refusal,
+)
 from pytest_k8sha.faults.probes.sample import Outcome
 from pytest_k8sha.rules.tenancy.network.probing.agnhost import REFUSED, SILENT, dial
 
@@ -27,8 +33,8 @@ HIDDEN = b"\xff"
 """Stands for a byte that the agent hides. It never occurs in our queries."""
 
 HOPS = 9
-"""Redirects that `Relayed` follows before it reaches its target. Go stops after ten requests, so a redirect by the
-target itself is an error, as it is for a probe from this machine."""
+"""Redirects that `RelayedHttpRequest` follows before it reaches its target. Go stops after ten requests, so a redirect
+by the target itself is an error, as it is for a probe from this machine."""
 
 TARGET_ERRORS = (
     "no such host",
@@ -44,8 +50,8 @@ TARGET_ERRORS = (
 UNSIGNED = "its certificate was not verified: the probe image does not trust its issuer, and no `ca` is declared"
 
 
-class Dialled(Protocol):
-    """One kind of target of the agent: `Page` for HTTP, `Door` for TCP, and `Question` for DNS."""
+class PodRequest(Protocol):
+    """One kind of target of the agent: `HttpRequest` for HTTP, `TcpRequest` for TCP, and `DnsRequest` for DNS."""
 
     silence: str
     """What a timeout may mean, other than that nothing listens."""
@@ -57,7 +63,7 @@ class Dialled(Protocol):
         """Returns the result, from the agent's responses and errors."""
 
 
-class Page(Web):
+class HttpRequest(HttpClient):
     """An HTTP request. The agent reports the response's body, but not its status."""
 
     silence = ""
@@ -73,7 +79,7 @@ class Page(Web):
         return _failed(errors[0] if errors else "an empty answer")
 
 
-class Relayed(Web):
+class RelayedHttpRequest(HttpClient):
     """An HTTP or HTTPS request whose status is reported. ``no-snat-test-proxy`` prefixes each URL with ``http://``, so
     it is redirected to the target by the agent in its own pod, on the port ``agent``.
 
@@ -100,7 +106,9 @@ class Relayed(Web):
         result = _failed(match[1])
         if "unknown authority" in match[1] and not self._order["ca"]:
             return Result(Outcome.MISSED, detail=UNSIGNED)
-        if result.outcome is Outcome.WRONG:  # any other error is the pod's own, as for a `Door`
+        if (
+            result.outcome is Outcome.WRONG
+        ):  # any other error is the pod's own, as for a `TcpRequest`
             result.outcome = (
                 Outcome.ERROR
                 if any(phrase in match[1] for phrase in TARGET_ERRORS)
@@ -109,7 +117,7 @@ class Relayed(Web):
         return result
 
 
-class Door:
+class TcpRequest:
     """A TCP connection."""
 
     silence = "no connection, or one on which the server sent nothing: a pod cannot tell them apart"
@@ -145,7 +153,7 @@ class Door:
         return Result(Outcome.MISSED, detail=result.detail)
 
 
-class Question(Names):
+class DnsRequest(DnsClient):
     """A DNS query. The response is visible except for the hidden bytes."""
 
     silence = ""
@@ -178,7 +186,11 @@ class Question(Names):
         return Result(Outcome.WRONG, detail="no address")
 
 
-KINDS: Mapping[str, type[Page | Door | Question]] = {"http": Page, "tcp": Door, "dns": Question}
+KINDS: Mapping[str, type[HttpRequest | TcpRequest | DnsRequest]] = {
+    "http": HttpRequest,
+    "tcp": TcpRequest,
+    "dns": DnsRequest,
+}
 """The request type for each URL scheme."""
 
 

@@ -2,9 +2,9 @@
 
 Each request has its own connection and is tried once. Nothing here counts, waits for another request, or retries.
 
-`Web`, `Port` and `Names` are the clients for HTTP, TCP and DNS. Each is built from an ``order``, the plain data of
-`pytest_k8sha.faults.probes.target.Target.describe`. Its method ``ask`` sends one request and returns a `Result`; the
-caller applies the timeout, and passes any exception to `failure`.
+`HttpClient`, `TcpClient` and `DnsClient` are the clients for HTTP, TCP and DNS. Each is built from an ``order``, the
+plain data of `pytest_k8sha.faults.probes.target.Target.describe`. Its method ``send`` sends one request and returns a
+`Result`; the caller applies the timeout, and passes any exception to `failure`.
 """
 
 from __future__ import annotations
@@ -204,7 +204,7 @@ async def connect(
     raise error or OSError(f"{address.host} has no address")
 
 
-class Web:
+class HttpClient:
     """The HTTP/1.1 client, with a new connection for each request. If ``order`` has ``addresses``, the host name is
     not resolved."""
 
@@ -229,7 +229,7 @@ class Web:
         self._must_echo_nonce = NONCE in self._request
         self._good_statuses = frozenset(order["status"])
 
-    async def ask(self, nonce: str) -> Result:
+    async def send(self, nonce: str) -> Result:
         complete, data = await talk(
             self._address, self._asked(nonce), _is_complete_response, self._tls
         )
@@ -285,7 +285,7 @@ class Web:
         return Result(Outcome.OK, instance, raw=raw)
 
 
-class Port:
+class TcpClient:
     """Probes a TCP port, optionally sending data and expecting a response."""
 
     def __init__(self, order: Mapping[str, Any]) -> None:
@@ -295,7 +295,7 @@ class Port:
         self._send = order["send"]
         self._expect = order["expect"]
 
-    async def ask(self, nonce: str) -> Result:
+    async def send(self, nonce: str) -> Result:
         request = self._send.replace(NONCE, nonce).encode()
         expect = self._expect.replace(NONCE, nonce) or (nonce if NONCE in self._send else "")
         expected = expect.encode()
@@ -318,7 +318,7 @@ class Port:
         return Result(Outcome.RESET, detail="closed without an answer")
 
 
-class Names:
+class DnsClient:
     """One DNS query over UDP (RFC 1035). The response must repeat the id and the question, and contain an address."""
 
     TYPES = {"A": 1, "AAAA": 28}  # noqa: RUF012 - a constant
@@ -332,7 +332,7 @@ class Names:
         self._question = name + self._type.to_bytes(2, "big") + b"\0\1"
         self._expect = order["expect"]
 
-    async def ask(self, nonce: str) -> Result:  # noqa: ARG002 - the id of the question is the nonce of DNS
+    async def send(self, nonce: str) -> Result:  # noqa: ARG002 - the id of the question is the nonce of DNS
         number = secrets.token_bytes(2)
         host = (await self._address.hosts())[0]
         receiver = _Datagram(lambda data: self._is_mine(data, number))

@@ -18,7 +18,7 @@ import pytest
 
 from pytest_k8sha.clusters.providers.local.certs import Authority
 from pytest_k8sha.faults.probes.clients.pod_client import PodProbeClient, _get
-from pytest_k8sha.faults.probes.clients.pod_requests import UNSIGNED, Relayed
+from pytest_k8sha.faults.probes.clients.pod_requests import UNSIGNED, RelayedHttpRequest
 from pytest_k8sha.faults.probes.clients.protocols import Result
 from pytest_k8sha.faults.probes.pod_target import inside
 from pytest_k8sha.faults.probes.sample import Outcome
@@ -325,8 +325,8 @@ def test_a_name_server_that_is_away_resolves_nothing(ask: Ask) -> None:
         assert ask(url).outcome is Outcome.WRONG
 
 
-def _relayed(url: str, **more: Any) -> Relayed:
-    return Relayed({**Target(url, **more).describe(), "agent": 8080})
+def _relayed(url: str, **more: Any) -> RelayedHttpRequest:
+    return RelayedHttpRequest({**Target(url, **more).describe(), "agent": 8080})
 
 
 def test_a_relay_is_redirected_to_the_target() -> None:
