@@ -11,6 +11,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Generator, Sequence
 from pathlib import Path
+from types import FunctionType
 from typing import Any
 
 import pytest
@@ -101,6 +102,14 @@ def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> pytest.Col
     from pytest_k8sha.plugin.collection.drill_items import DrillFile
 
     return DrillFile.from_parent(parent, path=file_path)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_pycollect_makeitem(collector: pytest.Collector, obj: object) -> None:
+    if type(obj) is FunctionType and hasattr(obj, "__k8sha_check__"):
+        from pytest_k8sha.plugin.collection.earlier_fixtures import redirect_renamed_fixtures
+
+        redirect_renamed_fixtures(collector, obj)
 
 
 @pytest.hookimpl(tryfirst=True)
