@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def protocol_of(port: Mapping[str, Any]) -> str:
-    """Returns the protocol of a port of a container or a Service."""
+    """Returns the protocol of a port of a container, a Service or a NetworkPolicy."""
     return port.get("protocol") or "TCP"
 
 

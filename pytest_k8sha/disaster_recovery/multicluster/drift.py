@@ -26,6 +26,7 @@ from pytest_k8sha.core.errors import (
     UsageError,
 )
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
+from pytest_k8sha.core.kubernetes.ports import protocol_of
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import at_once
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
@@ -448,7 +449,7 @@ def _normalized(obj: Object) -> Object:
     managed = set(_managed_node_ports(obj))
     ports = normalized["spec"].get("ports", ())
     for port, original in zip(ports, obj["spec"].get("ports") or (), strict=True):
-        key = {"port": original["port"], "protocol": original.get("protocol", "TCP")}
+        key = {"port": original["port"], "protocol": protocol_of(original)}
         if f"k:{json.dumps(key, separators=(',', ':'))}" in managed:
             port["nodePort"] = original.get("nodePort")
     return normalized

@@ -14,6 +14,7 @@ from pytest_k8sha.clusters.verbs.port_forward import HOST, PortForward
 from pytest_k8sha.clusters.verbs.verbs import START
 from pytest_k8sha.core.errors import ClusterLost, Inconclusive, K8shaError, UsageError, WaitFailed
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
+from pytest_k8sha.core.kubernetes.ports import protocol_of
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
@@ -242,8 +243,4 @@ def await_termination(cluster: Cluster, namespace: str) -> None:
 
 
 def _tcp_ports(service: Object) -> list[Object]:
-    return [
-        entry
-        for entry in service["spec"].get("ports") or []
-        if entry.get("protocol", "TCP") == "TCP"
-    ]
+    return [entry for entry in service["spec"].get("ports") or [] if protocol_of(entry) == "TCP"]

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.conditions import is_condition_outdated
+from pytest_k8sha.core.kubernetes.ports import protocol_of
 from pytest_k8sha.extension import Finding, Inconclusive, redact_text
 from pytest_k8sha.rules.workloads.model import subject
 from pytest_k8sha.systems.gateway_api.objects import (
@@ -270,7 +271,7 @@ def _check_port(
 ) -> Iterator[Finding]:
     spec = mapping(service, "spec")
     protocol = "UDP" if findings.obj["kind"] == "UDPRoute" else "TCP"
-    ports = [p.get("port") for p in mappings(spec, "ports") if p.get("protocol", "TCP") == protocol]
+    ports = [p.get("port") for p in mappings(spec, "ports") if protocol_of(p) == protocol]
     placeholder = isinstance(port, str) and "$" in port
     if port in ports or placeholder or (port and spec.get("type") == "ExternalName"):
         return

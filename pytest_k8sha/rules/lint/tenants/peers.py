@@ -10,6 +10,7 @@ from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.kubernetes.ports import (
     declared_numbers,
     numbers_by_name,
+    protocol_of,
     target_of,
     target_port_number,
 )
@@ -175,12 +176,12 @@ def _untranslated(
 
                 # An entry without a port allows all ports.
                 if None not in allowed_numbers and number not in allowed_numbers:
-                    key = (port["port"], port.get("protocol", "TCP"))
+                    key = (port["port"], protocol_of(port))
                     translated[key] = (service["metadata"]["name"], number)
 
     for port, at, _ in find(rule, "ports[port][!endPort]"):
         written = port["port"]
-        key = (written, port.get("protocol", "TCP"))
+        key = (written, protocol_of(port))
         if key in translated and written not in pod_ports:
             name, number = translated[key]
             message = f"{written} is the port of Service {name}, but a policy sees the port of its pods, {number}"
@@ -250,7 +251,7 @@ def _dns_protocols(spec: Object, at: FieldPath, scope: Scope) -> Iterator[Findin
     for policy in scope.by_name("networking.k8s.io", "NetworkPolicy", namespace).values():
         rules += (policy.get("spec") or {}).get("egress") or []
 
-    protocols = {port.get("protocol", "TCP") for rule in rules for port in _dns_ports(rule)}
+    protocols = {protocol_of(port) for rule in rules for port in _dns_ports(rule)}
     allows_everything = not all(rules)  # an empty rule does
     if len(protocols) != 1 or allows_everything:
         return

@@ -13,6 +13,7 @@ from functools import cache
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.ports import protocol_of
 from pytest_k8sha.rules.tenancy.network import pod_facts, resolvers, witness
 from pytest_k8sha.rules.tenancy.network.cluster_view import declared_ports
 from pytest_k8sha.rules.tenancy.network.conditions import (
@@ -217,7 +218,7 @@ class AddonReachability:
         """Returns the UDP and SCTP ports that a container, a Service or an ingress rule names."""
         numbers = set(declared_ports(target.obj))
         for number, entry in self._addons.view.service_ports(target.pod):
-            numbers.add((entry.get("protocol", TCP), number))
+            numbers.add((protocol_of(entry), number))
 
         ports = [Ports(protocol, number, number) for protocol, number in sorted(numbers)]
         for steps in ingress.variants:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import RequestError
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
-from pytest_k8sha.core.kubernetes.ports import target_of
+from pytest_k8sha.core.kubernetes.ports import protocol_of, target_of
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.rules.tenancy.network.conditions import (
     Condition,
@@ -108,7 +108,7 @@ class ClusterView:
 
 
 def _target_port(entry: Object) -> Condition:
-    protocol = entry.get("protocol", TCP)
+    protocol = protocol_of(entry)
     target = target_of(entry)
     if isinstance(target, str):
         return port_range(protocol, name=target)
@@ -124,7 +124,7 @@ def containers(pod: Object) -> list[Object]:
 def declared_ports(pod: Object) -> frozenset[tuple[str, int]]:
     """Returns the protocol and the number of each ``containerPort`` of a pod."""
     ports = (port for container in containers(pod) for port in container.get("ports") or ())
-    return frozenset((port.get("protocol", TCP), port["containerPort"]) for port in ports)
+    return frozenset((protocol_of(port), port["containerPort"]) for port in ports)
 
 
 def account_of(pod: Object) -> str:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
-from pytest_k8sha.core.kubernetes.ports import target_of, target_port_number
+from pytest_k8sha.core.kubernetes.ports import protocol_of, target_of, target_port_number
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.model import ObjectRef
 
@@ -44,7 +44,7 @@ def _named_ports(pod_spec: Mapping[str, Any]) -> Iterator[NamedPort]:
     for container in (*pod_spec["containers"], *sidecars):
         for port in container.get("ports") or []:
             if port.get("name"):
-                yield NamedPort(port["name"], port["containerPort"], port.get("protocol", TCP))
+                yield NamedPort(port["name"], port["containerPort"], protocol_of(port))
 
 
 @dataclass(frozen=True)
@@ -149,7 +149,7 @@ class Service:
             ServicePort(
                 port["port"],
                 target_of(port),
-                port.get("protocol", TCP),
+                protocol_of(port),
                 port.get("nodePort", 0),
             )
             for port in spec.get("ports") or []

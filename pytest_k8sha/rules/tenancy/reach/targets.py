@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.ports import protocol_of
 from pytest_k8sha.core.network.addresses import join_host_port
 from pytest_k8sha.rules.tenancy.network.cluster_view import containers, declared_ports
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Namespace, Pod, Service
@@ -87,7 +88,7 @@ def at_pod(pod: Pod, protocol: str, port: int, *, is_primary: bool) -> Iterator[
 def _of_service(target: ReadyPods, port: int | str) -> Iterator[Destination]:
     service = Service.of(target.obj)
     for entry in _selected_ports(target, port):
-        protocol = entry.get("protocol", TCP)
+        protocol = protocol_of(entry)
         backends = tuple(service.backends(protocol, entry["port"], target.pods))
         if not backends:
             raise Inconclusive(

@@ -9,7 +9,7 @@ from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.owners import owner_of
-from pytest_k8sha.core.kubernetes.ports import ports_of, target_container
+from pytest_k8sha.core.kubernetes.ports import ports_of, protocol_of, target_container
 from pytest_k8sha.core.kubernetes.selectors import required_labels
 from pytest_k8sha.rules.workloads.fixes import disruption_budgets
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable, replacing
@@ -67,7 +67,7 @@ def fix_headless(planner: Planner, result: Finding) -> Fix | None:
 
     declared = ports_of(long_running(workload.pod))
     names_by_port = {
-        (port["containerPort"], port.get("protocol", "TCP")): port.get("name") for port in declared
+        (port["containerPort"], protocol_of(port)): port.get("name") for port in declared
     }
     ports = [
         {"name": port_name or f"{protocol.lower()}-{number}", "port": number, "protocol": protocol}

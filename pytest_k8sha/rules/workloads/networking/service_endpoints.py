@@ -14,6 +14,7 @@ from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.ports import (
     declared_numbers,
     ports_of,
+    protocol_of,
     target_of,
     target_port_number,
 )
@@ -149,7 +150,7 @@ def _wrong_port(
     protocols = set()
     for entry in ports_of(containers):
         if target in {entry.get("name"), entry.get("containerPort")}:
-            protocols.add(entry.get("protocol", "TCP"))
+            protocols.add(protocol_of(entry))
     if protocols:
         return _wrong_protocol(service, port, workload, protocols)
 
@@ -222,7 +223,7 @@ def _wrong_protocol(
     service: Object, port: Object, workload: Workload, protocols: set[str]
 ) -> Finding | None:
     """Reports a port of a Service whose target the pods declare only for other ``protocols``."""
-    protocol = port.get("protocol", "TCP")
+    protocol = protocol_of(port)
     target = target_of(port)
     if protocol in protocols:
         return None

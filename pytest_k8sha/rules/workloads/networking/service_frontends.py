@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of
-from pytest_k8sha.core.kubernetes.ports import port_number, target_port_number
+from pytest_k8sha.core.kubernetes.ports import port_number, protocol_of, target_port_number
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.model import ObjectRef
 
@@ -100,7 +100,7 @@ def of(inventory: Inventory, workload: Workload) -> list[ServiceFrontend]:
     for service in inventory.services_of(workload):
         spec = service.get("spec") or {}
         address = spec.get("clusterIP") or "None"
-        ports = [p for p in spec.get("ports") or [] if p.get("protocol", "TCP") == "TCP"]
+        ports = [p for p in spec.get("ports") or [] if protocol_of(p) == "TCP"]
         if address != "None" and ports and _selects_all(inventory, service, workload):
             frontends.append(_frontend(inventory, workload, service, ports[0]))
     return frontends

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.objects import value_at
-from pytest_k8sha.core.kubernetes.ports import numbers_by_name, ports_of
+from pytest_k8sha.core.kubernetes.ports import numbers_by_name, ports_of, protocol_of
 from pytest_k8sha.core.kubernetes.well_known_labels import OPERATING_SYSTEM
 from pytest_k8sha.rules.workloads.pod_specs import ports
 from pytest_k8sha.rules.workloads.unique_names.conflict import Conflict, in_order
@@ -96,7 +96,7 @@ def _host_ports(workload: Workload) -> list[tuple[int, str, str]]:
     taken = set()
     for port in ports_of(long_running(pod)):
         if port.get(key):
-            taken.add((port[key], port.get("protocol", "TCP"), port.get("hostIP", "")))
+            taken.add((port[key], protocol_of(port), port.get("hostIP", "")))
     return sorted(taken)
 
 

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Protocol
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, labels_of, value_at
+from pytest_k8sha.core.kubernetes.ports import protocol_of
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.faults.probes.node_ports import address_of
 from pytest_k8sha.faults.probes.node_tunnel import with_route
@@ -167,7 +168,7 @@ def _request_target(
     secure = any(not tls.get("hosts") or rule.get("host") in tls["hosts"] for tls in tls_entries)
     scheme = "https" if secure else "http"
     number = 443 if secure else 80
-    ports = [p for p in service["spec"]["ports"] if p.get("protocol", "TCP") == "TCP"]
+    ports = [p for p in service["spec"]["ports"] if protocol_of(p) == "TCP"]
     matching = [port for port in ports if port["port"] == number or port.get("name") == scheme]
     port = matching[0] if matching else ports[0]
     address = address_of(cluster, service, inventory.nodes, (), port)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.dependencies.graph import parts_of
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
-from pytest_k8sha.core.kubernetes.ports import target_of
+from pytest_k8sha.core.kubernetes.ports import protocol_of, target_of
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.rules.tenancy.network import evaluate
@@ -62,7 +62,7 @@ def allow_rules(cluster: Cluster, edge: Edge) -> list[tuple[Object, Object]] | N
 
     ports = []
     for entry in called or [{"port": edge.port}]:
-        protocol = entry.get("protocol", "TCP")
+        protocol = protocol_of(entry)
         port = target_of(entry)
         if any(_admits(current_policies, caller, pod, protocol, port) for pod in pods):
             ports.append({"protocol": protocol, "port": port})

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.owners import controller_name
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
@@ -157,7 +156,7 @@ def _find_targets(judge: Judge, probe: ClientPod, namespace: Namespace) -> Itera
         if is_serving(pod) and not pod["spec"].get("hostNetwork")
     }
     for name, pod in workloads.items():
-        ports = set(tcp_ports(long_running(pod["spec"])))
+        ports = set(tcp_ports(pod["spec"]["containers"]))
         if not ports:
             about_namespace(judge, namespace.name).skipped(
                 f"{namespace.name}/{name}", "its containers declare no TCP port"

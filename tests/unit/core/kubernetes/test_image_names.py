@@ -1,8 +1,12 @@
 """The parts of an image name."""
 
+from types import SimpleNamespace
+from typing import Any
+
 import pytest
 
 from pytest_k8sha.core.kubernetes.image_names import full_name, program_of, split_image
+from pytest_k8sha.rules.workloads.health import runs
 
 
 @pytest.mark.parametrize(
@@ -42,3 +46,15 @@ def test_the_full_name_of_an_image(image: str, expected: str) -> None:
 def test_the_program_is_the_last_part_of_the_path(image: str | None, program: str) -> None:
     """A template can leave the image to an injector."""
     assert program_of({"image": image}) == program
+
+
+def test_a_job_with_a_new_tag_and_digest_repeats_the_same_task() -> None:
+    """Its success then replaces the failure of the first attempt."""
+    state: Any = SimpleNamespace(owner_reference=lambda _: None)
+    series = set()
+    for image in ("migrate:1@sha256:aa", "migrate:2@sha256:bb"):
+        template = {"spec": {"containers": [{"name": "main", "image": image}]}}
+        job = {"metadata": {"namespace": "shop"}, "spec": {"template": template}}
+        series.add(runs._series_of(state, job))
+
+    assert len(series) == 1

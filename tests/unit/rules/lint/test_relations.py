@@ -209,6 +209,7 @@ MISTAKES = [
         obj("Schedule", "s", spec={"schedule": "@weekly", "template": {"ttl": "72h"}}),
     ),
     ("warning contradiction:args", web(args=[LEASE, "--leader-elect-renew-deadline=20s"])),
+    ("warning contradiction:args", web(args=[LEASE, "--leader-elect-renew-deadline", "20s"])),
     ("error even-quorum", obj("MariaDB", "db", spec=GALERA)),
     ("warning even-quorum", controllers("a", 3), controllers("b", 1)),
     (

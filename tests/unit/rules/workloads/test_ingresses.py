@@ -97,7 +97,14 @@ def test_how_nginx_tries_again(
     assert detection.codes([seen]) == ([code] if code else [])
 
 
-@pytest.mark.parametrize("flags", [[], [f"--controller-class={NGINX['controller']}"]])
+@pytest.mark.parametrize(
+    "flags",
+    [
+        [],
+        [f"--controller-class={NGINX['controller']}"],
+        ["--controller-class", NGINX["controller"]],
+    ],
+)
 def test_the_settings_of_nginx_are_those_of_its_program(flags: list[str]) -> None:
     """Without the flag it serves the class of its default (ingress-nginx, pkg/flags/flags.go)."""
     arguments = ["/nginx-ingress-controller", "--configmap=$(POD_NAMESPACE)/settings", *flags]

@@ -54,7 +54,14 @@ def pod(namespace: str, node: str, owner: str = "ReplicaSet") -> Object:
     status = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
     return {
         "metadata": meta,
-        "spec": {"nodeName": node, "containers": [], "volumes": [{"secret": {}}]},
+        "spec": {
+            "nodeName": node,
+            "containers": [],
+            "initContainers": [
+                {"name": "setup", "ports": [{"name": "setup", "containerPort": 9443}]}
+            ],
+            "volumes": [{"secret": {}}],
+        },
         "status": status,
     }
 
@@ -210,3 +217,10 @@ def test_what_is_not_known_stays_unknown(expression: str, result: bool | None) -
         match_conditions.evaluate(expression, {"object": Partial(labels={"app": "a && !b"})})
         is result
     )
+
+
+def test_the_port_of_an_init_container_is_no_target() -> None:
+    """The Service of the webhook then has no endpoints."""
+    ports = [{"port": 443, "targetPort": "setup"}]
+
+    assert findings(webhook("a", "shop"), ports=ports) == ["a missing-target-port"]

@@ -371,6 +371,8 @@ def with_linkerd_init(arguments: str) -> Object:
         ("--ipv6=false --inbound-ports-to-ignore 4190,4191,4567,4568", CLOSED),
         ("--inbound-ports-to-ignore 4190,4191,6379", "TCP 6379"),
         ("--inbound-ports-to-ignore 5190,5191", CLOSED),
+        ("--inbound-ports-to-ignore=4190,4191,6379", "TCP 6379"),
+        ("--subnets-to-ignore 10.0.0.0/8 --subnets-to-ignore 192.168.0.0/16", "TCP"),
         ("--subnets-to-ignore 192.168.0.0/16,10.0.0.0/8", "TCP"),
         ("--subnets-to-ignore 192.168.0.0/16", CLOSED),
         ("--subnets-to-ignore office", UNKNOWN),
