@@ -23,6 +23,10 @@ assumed:
     is: NATS doesn't support multi-tenancy
     at: https://github.com/clastix/kamaji/blob/ddbabd87ed0e8d7c319414383e153c46f21733a9/internal/resources/datastore/datastore_multitenancy.go
     says: a NATS DataStore serves one control plane
+  extra_arguments:
+    is: ArgsFromSliceToMap
+    at: internal/utilities/args.go
+    says: arguments are split at `=` and sorted, so a value cannot be the next argument
 not_judged:
 - unknown fields, the redundancy of the datastore itself, and the guest's worker nodes
 - the behaviour with a datastore other than etcd

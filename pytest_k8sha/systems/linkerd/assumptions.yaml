@@ -48,6 +48,10 @@ assumed:
     is: outboundDiscoveryCacheUnusedTimeout
     at: https://github.com/linkerd/linkerd2/issues/10200
     says: a proxy forgets a Service after 5 s without a request, and then needs the control plane to reach it
+  repeated_init_flags:
+    is: [inbound-ports-to-ignore, subnets-to-ignore]
+    at: https://github.com/linkerd/linkerd2-proxy-init/blob/02c62fcf59f714b7e5364faa44d236ebb7025cbe/proxy-init/cmd/root.go
+    says: the values of repeated flags add up
 not_judged:
 - FLT-MSH-001 was not run, since the tests have neither linkerd-smi nor linkerd-failover
 - Linkerd's CNI plugin, its high-availability mode, and requests of gRPC clients were not run

@@ -31,6 +31,10 @@ assumed:
     is: ValidateIfControllerMatches
     at: pkg/webhook/webhook.go
     says: an object whose owner exists and matches it is not checked
+  flag_syntax:
+    is: PersistentFlags
+    at: cmd/polaris/webhook.go
+    says: the last of a repeated flag counts, and a boolean flag takes a value only after `=`
 not_judged:
 - a webhook with another name than the chart's `polaris.fairwinds.com`; a configuration that is read from a URL or a Secret
 - the schemas of custom checks, mutations, and the dashboard

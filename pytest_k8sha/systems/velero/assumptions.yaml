@@ -107,6 +107,10 @@ assumed:
     is: DeleteBackupRequest
     at: pkg/controller/backup_deletion_controller.go
     says: deletes a backup from the store, unless it is in progress or its location is read-only or unavailable
+  repeated_features:
+    is: StringArray
+    at: pkg/cmd/util/flag/array.go
+    says: a second `--features` replaces the first
 not_judged:
 - strategic merge patches of resource modifiers, which are refused
 - snapshots of volumes in a trial restore beside the application, which restores none
