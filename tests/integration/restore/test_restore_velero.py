@@ -1,17 +1,14 @@
-"""Velero's own server beside a real control plane, its backups in an S3 service: the checks of them, and their mutants.
+"""The Velero checks and their mutants, with a real Velero server, a real control plane and an S3 service.
 
-`ci/install/velero` provides the programs; where it cannot, nothing here is run. Hooks that work and files
-that come back need pods that run: tests/kind/backups/test_velero.py.
+The tests are skipped if `ci/install/velero` cannot provide the programs. Successful hooks and file restores need
+running pods, so tests/kind/backups/test_velero.py covers them.
 """
-
-from __future__ import annotations
 
 import gzip
 import os
 import sys
-from collections.abc import Iterator
-from pathlib import Path
-from typing import Any
+from contextlib import closing, contextmanager
+from types import SimpleNamespace
 
 import pytest
 import yaml
@@ -29,39 +26,33 @@ from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.systems.s3.bucket import opened
 from pytest_k8sha.systems.velero import SYSTEM as VELERO_SYSTEM
-from pytest_k8sha.systems.velero import archive, server
-from pytest_k8sha.systems.velero import trial_restore as velero_restore
+from pytest_k8sha.systems.velero import archive, server, trial_restore
 from pytest_k8sha.systems.velero.archive import API
 from tests import detection, restore_objects
 from tests.conftest import kept
 from tests.integration.helpers import s3, velero_rig
-from tests.integration.helpers.velero_rig import NODES, ROOT, Velero
+from tests.integration.helpers.velero_rig import NODES, ROOT
 from tests.restore_objects import ZONE
 
-MUTANTS = {
-    m.name: m for m in mutants.load([VELERO_SYSTEM.fixtures / "mutants" / "velero"]).values()
-}
-MOVES = "RST-VEL-006"
-CHECKS = sorted(check for check in NODES if check.startswith("RST-VEL"))
-NIGHTLY: dict[str, Any] = {
-    "apiVersion": "velero.io/v1",
-    "kind": "Schedule",
-    "metadata": {"name": "nightly", "namespace": "velero"},
-    "spec": {
-        "schedule": "0 1 * * *",
-        # nobody restores them.
-        "template": {"includedNamespaces": ["vault"], "excludedResources": ["events", "rs"]},
-    },
-}
-FIRST: dict[str, Any] = {
+CONTENT_CHECK = "RST-VEL-001"
+STATUS_CHECK = "RST-VEL-002"
+TRIAL_RESTORE_CHECK = "RST-VEL-003"
+SCHEDULE_CHECK = "RST-VEL-004"
+HOOK_CHECK = "RST-VEL-005"
+NEW_CLUSTER_CHECK = "RST-VEL-006"
+VOLUME_CHECK = "RST-VEL-007"
+ALL_CHECKS = {check for check in NODES if check.startswith("RST-VEL")}
+MUTANTS = sorted(
+    mutants.load([VELERO_SYSTEM.fixtures / "mutants" / "velero"]).values(),
+    key=lambda mutant: mutant.name,
+)
+
+PRIORITY_CLASS = {
     "apiVersion": "scheduling.k8s.io/v1",
     "kind": "PriorityClass",
     "metadata": {"name": "vault-first"},
     "value": 1000,
 }
-CLUSTER = ["customresourcedefinitions", "priorityclasses"]
-"""What a good backup holds that belongs to no namespace."""
-
 CELLAR = """
 apiVersion: v1
 kind: Namespace
@@ -82,380 +73,511 @@ kind: PersistentVolumeClaim
 metadata: {name: wine, namespace: cellar}
 spec: {volumeName: wine, storageClassName: disk, accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
 """
-"""A claim with a disk of a cloud; the S3 service knows such disks, too."""
+RESOURCE_MODIFIERS = """
+version: v1
+resourceModifierRules:
+- conditions: {groupResource: configmaps, namespaces: [vault], resourceNameRegex: ^ledger$}
+  patches: [{operation: replace, path: /data/currency, value: CHF}]
+"""
+CRON_JOB_AND_INGRESS = """
+apiVersion: batch/v1
+kind: CronJob
+metadata: {name: mirror, namespace: vault}
+spec:
+  schedule: 0 3 * * *
+  jobTemplate: {spec: {template: {spec: {restartPolicy: Never, containers: [{name: m, image: m}]}}}}
+---
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata: {name: front, namespace: vault}
+spec: {defaultBackend: {service: {name: counter, port: {number: 80}}}}
+"""
 
 
-def cellar(velero: Velero) -> None:
-    """The cellar, and a backup of it with a snapshot of its disk."""
-    import boto3
+def vault_manifests():
+    objects = manifests.load([ROOT / "fixtures" / "restore" / "vault.yaml"])
+    for obj in objects:
+        # No controller in this cluster would remove a finalizer.
+        obj["metadata"].pop("finalizers", None)
+    return objects
 
-    disks = boto3.client(
-        "ec2", endpoint_url=os.environ["AWS_ENDPOINT_URL_EC2"], region_name=s3.REGION, **s3.KEYS
+
+def velero_object(kind, name, **spec):
+    metadata = {"name": name, "namespace": "velero"}
+    return {"apiVersion": API, "kind": kind, "metadata": metadata, "spec": spec}
+
+
+def nightly_schedule(name, template):
+    return velero_object("Schedule", name, schedule="0 1 * * *", template=template)
+
+
+def aws_client(service, endpoint):
+    import boto3  # It is optional, and collecting this module must not need it.
+
+    return closing(boto3.client(service, s3.REGION, endpoint_url=endpoint, **s3.KEYS))
+
+
+def connect(kept_cluster, run_id, folder):
+    run = Run(run_id, "test", 2**31)
+    return Cluster(kept_cluster.state, LocalProvider(), run=run, private=folder)
+
+
+def delete_objects(cluster, objects):
+    for obj in objects:
+        metadata = obj["metadata"]
+        resource = cluster.resource(obj["apiVersion"], obj["kind"])
+        resource.delete(metadata["name"], metadata.get("namespace", ""), missing_ok=True)
+
+
+@contextmanager
+def temporary_objects(cluster, objects):
+    cluster.apply(objects)
+    try:
+        yield
+    finally:
+        delete_objects(cluster, objects)
+
+
+def leftover_restore_namespaces(cluster):
+    namespaces = cluster.resource("v1", "Namespace").list()
+    active = [obj["metadata"]["name"] for obj in namespaces if not is_being_deleted(obj)]
+    return [name for name in active if "restore" in name]
+
+
+def back_up_vault(velero):
+    """Creates the backup ``good`` of a schedule, with cluster-scoped objects."""
+    # A restore needs neither Events nor ReplicaSets.
+    template = {"includedNamespaces": ["vault"], "excludedResources": ["events", "rs"]}
+    velero.apply([nightly_schedule("nightly", template)])
+
+    status = velero.back_up(
+        "good",
+        labels={"velero.io/schedule-name": "nightly"},
+        includedNamespaces=["vault"],
+        includedClusterScopedResources=["customresourcedefinitions", "priorityclasses"],
+        ttl="720h0m0s",
     )
-    volume = disks.create_volume(AvailabilityZone=f"{s3.REGION}a", Size=1)["VolumeId"]
-    disks.close()
-    cluster = velero.cluster
-    cluster.apply([manifests.fill(one, {"volume": volume}) for one in yaml.safe_load_all(CELLAR)])
+    assert status["phase"] == "Completed", velero.server.log.read_text()[-4000:]
+
+
+def create_cellar(cluster):
+    """Creates the namespace cellar, with a claim on an EBS volume that moto simulates."""
+    with aws_client("ec2", os.environ["AWS_ENDPOINT_URL_EC2"]) as ec2:
+        volume = ec2.create_volume(AvailabilityZone=f"{s3.REGION}a", Size=1)["VolumeId"]
+    cluster.apply([manifests.fill(obj, {"volume": volume}) for obj in yaml.safe_load_all(CELLAR)])
+
     claims = cluster.resource("v1", "PersistentVolumeClaim")
     eventually(
         lambda: claims.get("wine", "cellar")["status"]["phase"] == "Bound",
-        what="it is bound",
+        what="the claim is bound",
         timeout=120,
     )
-    place = {"provider": "velero.io/aws", "config": {"region": s3.REGION}}
-    meta = {"name": "disks", "namespace": "velero"}
-    cluster.apply(
-        [{"apiVersion": API, "kind": "VolumeSnapshotLocation", "metadata": meta, "spec": place}]
-    )
+
+
+def back_up_cellar(velero):
+    """Creates the backup ``cellar``, with a snapshot of the volume."""
+    location = {"provider": "velero.io/aws", "config": {"region": s3.REGION}}
+    velero.cluster.apply([velero_object("VolumeSnapshotLocation", "disks", **location)])
     velero.back_up("cellar", includedNamespaces=["cellar"], volumeSnapshotLocations=["disks"])
 
 
+@contextmanager
+def vault_installed(cluster):
+    """Also deletes the cellar at the end, because other modules share the cluster."""
+    namespaces = cluster.resource("v1", "Namespace")
+    crds = cluster.resource("apiextensions.k8s.io/v1", "CustomResourceDefinition")
+    eventually(
+        lambda: not any(is_being_deleted(obj) for obj in [*namespaces.list(), *crds.list()]),
+        what="the namespaces and CRDs of the previous set-up are gone",
+        timeout=240,
+    )
+
+    cluster.apply([*vault_manifests(), PRIORITY_CLASS])
+    try:
+        yield
+    finally:
+        namespaces.delete("vault")
+        namespaces.delete("cellar", missing_ok=True)
+        cluster.resource("v1", "PersistentVolume").delete("wine", missing_ok=True)
+        delete_objects(cluster, [PRIORITY_CLASS])
+        crds.delete("deeds.vault.example.com")
+
+
 @pytest.fixture(scope="module", params=["moto", "minio"])
-def velero(
-    request: pytest.FixtureRequest, local_cluster: Any, tmp_path_factory: pytest.TempPathFactory
-) -> Iterator[Velero]:
-    """A backup ``good`` of the vault, as its schedule makes one, with what belongs to no namespace."""
+def velero(request, local_cluster, tmp_path_factory):
+    """A running Velero server with the backups ``good`` and ``cellar``."""
     folder = tmp_path_factory.mktemp("velero")
-    cluster = Cluster(
-        local_cluster.state, LocalProvider(), run=Run("r-velero", "test", 2**31), private=folder
-    )
-    vault = manifests.load([ROOT / "fixtures" / "restore" / "vault.yaml"])
-    for one in vault:
-        one["metadata"].pop("finalizers", None)  # nobody here takes it off
-    with pytest.MonkeyPatch.context() as patch:
+    cluster = connect(local_cluster, "r-velero", folder)
+
+    with pytest.MonkeyPatch.context() as patch, vault_installed(cluster):
         patch.setenv("K8SHA_STATE", str(local_cluster.settings.state))
-        for kind in (("v1", "Namespace"), ("apiextensions.k8s.io/v1", "CustomResourceDefinition")):
-            eventually(
-                lambda kind=kind: not any(map(is_being_deleted, cluster.resource(*kind).list())),  # type: ignore[misc]
-                what=f"each {kind[1]} of the previous set-up is gone",
-                timeout=120,
-            )
-        cluster.apply([*vault, FIRST])
-        try:
-            with velero_rig.running(cluster, folder, minio=request.param == "minio") as found:
-                found.apply([NIGHTLY])
-                spec = {
-                    "includedNamespaces": ["vault"],
-                    "includedClusterScopedResources": CLUSTER,
-                    "ttl": "720h0m0s",
-                }
-                said = found.back_up("good", {"velero.io/schedule-name": "nightly"}, **spec)
-                assert said["phase"] == "Completed", found.server.log.read_text()[-4000:]
-                cellar(found)
-                yield found
-        finally:
-            cluster.resource("v1", "Namespace").delete("vault")
-            for kind, name in (("Namespace", "cellar"), ("PersistentVolume", "wine")):
-                if cluster.resource("v1", kind).find(name):
-                    cluster.resource("v1", kind).delete(name)
-            cluster.resource("scheduling.k8s.io/v1", "PriorityClass").delete("vault-first")
-            cluster.resource("apiextensions.k8s.io/v1", "CustomResourceDefinition").delete(
-                "deeds.vault.example.com"
-            )
+        with velero_rig.running(cluster, folder, minio=request.param == "minio") as running:
+            back_up_vault(running)
+            create_cellar(cluster)
+            back_up_cellar(running)
+            yield running
 
 
-def judged(
-    velero: Velero, folder: Path, checks: list[str], **plan: Any
-) -> tuple[dict[str, dict[str, Any]], str]:
-    """The results by check of a run as a user starts it, and its output."""
+def load_plan(velero, folder, **settings):
+    return plan.load(velero.write(folder, **settings)).velero
+
+
+def run_checks(velero, folder, checks, settings):
+    """Runs pytest as a user does, and returns the recorded result of each check."""
     record = folder / nonce("record")
-    argv: list[str | Path] = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-q"]
-    argv += ["--k8sha-cluster", "local=local"]
-    argv += ["--k8sha-restore", velero.write(folder, **plan), "--k8sha-record", record]
-    nodes = [ROOT / "suites" / "restore" / NODES[check].rpartition("/")[2] for check in checks]
-    done = processes.run([*argv, *nodes], env=dict(os.environ), cwd=ROOT, timeout=600, check=False)
-    lines = hash_chain.read(record).lines if record.exists() else []
-    results = [line["data"] for line in lines if line["kind"] == "result"]
-    return {result["check"]: result for result in results}, done.stdout + done.stderr
+    argv = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-q"]
+    argv += ["--k8sha-cluster", "local=local", "--k8sha-record", record]
+    argv += ["--k8sha-restore", velero.write(folder, **settings)]
+    argv += [ROOT / "suites" / "restore" / NODES[check].rpartition("/")[2] for check in checks]
+    completed = processes.run(argv, env=dict(os.environ), cwd=ROOT, timeout=600, check=False)
+
+    output = completed.stdout + completed.stderr
+    assert record.exists(), output
+    lines = hash_chain.read(record).lines
+    results = {line["data"]["check"]: line["data"] for line in lines if line["kind"] == "result"}
+    assert set(results) == set(checks), output
+    return results
 
 
-def test_a_good_backup_passes(velero: Velero, tmp_path: Path) -> None:
-    """Everything is in the archive, an object of a custom kind and one of no namespace included; it comes back in other
-    namespaces, with a modifier, and in a new cluster. Where there is no hook and no volume, that is said."""
-    (tmp_path / "modifiers.yaml").write_text(
-        "version: v1\nresourceModifierRules:\n"
-        "- conditions: {groupResource: configmaps, namespaces: [vault], resourceNameRegex: ^ledger$}\n"
-        "  patches: [{operation: replace, path: /data/currency, value: CHF}]\n"
-    )
-    more = {
+def run_new_cluster_check(velero, folder, settings):
+    # The check starts its own Velero server, and only one can run on a machine.
+    with velero.resting():
+        return run_checks(velero, folder, [NEW_CLUSTER_CHECK], settings)
+
+
+def passed_subjects(result):
+    return {finding["subject"] for finding in result["findings"] if finding["verdict"] == "passed"}
+
+
+@pytest.fixture(scope="module")
+def good_results(velero, tmp_path_factory):
+    """The results of all checks for the backup ``good``, restored with a resource modifier."""
+    folder = tmp_path_factory.mktemp("good")
+    (folder / "modifiers.yaml").write_text(RESOURCE_MODIFIERS)
+    settings = {
+        "backup": "good",
         "modifiers": "modifiers.yaml",
         "clusterScoped": ["PriorityClass"],
         "newCluster": {},
-        "backup": "good",
     }
-    results, output = judged(
-        velero, tmp_path, [check for check in CHECKS if check != MOVES], **more
-    )
-    with velero.resting():
-        moved, said = judged(velero, tmp_path, [MOVES], **more)
-    results, output = {**results, **moved}, output + said
-    wanted = {
-        **dict.fromkeys(CHECKS, "passed"),
-        **dict.fromkeys(["RST-VEL-005", "RST-VEL-007"], "not evaluated"),
-    }
-    assert {check: r["verdict"] for check, r in results.items()} == wanted, output
-    for check, subjects in {
-        "RST-VEL-001": {"Deed vault/main-street-1", "PriorityClass vault-first"},
-        MOVES: {"Deed vault/main-street-1", "PriorityClass vault-first", "Namespace vault"},
-    }.items():
-        assert subjects <= {
-            f["subject"] for f in results[check]["findings"] if f["verdict"] == "passed"
-        }, check
-    left = [item.key for item in opened(velero.store).items() if "/restores/" in item.key]
-    assert left == [], "the logs of restores go with them"
-    spaces = [one["metadata"] for one in velero.cluster.resource("v1", "Namespace").list()]
-    assert [
-        m["name"] for m in spaces if "restore" in m["name"] and not m.get("deletionTimestamp")
-    ] == []
+
+    results = run_checks(velero, folder, sorted(ALL_CHECKS - {NEW_CLUSTER_CHECK}), settings)
+    return results | run_new_cluster_check(velero, folder, settings)
 
 
-def test_a_restore_into_a_new_cluster_leaves_no_trace(
-    velero: Velero, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """The application comes back, and Velero writes neither to the bucket nor to the shared temporary directory."""
+@pytest.mark.usefixtures("good_results")
+class TestGoodBackup:
+    @pytest.mark.parametrize("check", sorted(ALL_CHECKS - {HOOK_CHECK, VOLUME_CHECK}))
+    def test_passes_the_check(self, good_results, check):
+        assert good_results[check]["verdict"] == "passed", good_results[check]
+
+    @pytest.mark.parametrize("check", [HOOK_CHECK, VOLUME_CHECK])
+    def test_absent_hooks_and_volumes_are_not_evaluated(self, good_results, check):
+        assert good_results[check]["verdict"] == "not evaluated", good_results[check]
+
+    def test_contains_custom_and_cluster_scoped_objects(self, good_results):
+        saved = passed_subjects(good_results[CONTENT_CHECK])
+
+        assert {"Deed vault/main-street-1", "PriorityClass vault-first"} <= saved
+
+    def test_restores_custom_and_cluster_scoped_objects_in_a_new_cluster(self, good_results):
+        restored = passed_subjects(good_results[NEW_CLUSTER_CHECK])
+
+        assert "Deed vault/main-street-1" in restored
+        assert {"PriorityClass vault-first", "Namespace vault"} <= restored
+
+    def test_the_checks_leave_no_restore_logs_in_the_bucket(self, velero):
+        items = opened(velero.store).items()
+
+        assert [item.key for item in items if "/restores/" in item.key] == []
+
+    def test_the_checks_delete_their_namespaces(self, velero):
+        assert leftover_restore_namespaces(velero.cluster) == []
+
+
+def back_up_application_with_claim(velero, backup_name):
     application = [
         restore_objects.workload("taster", claims=["wine"], nodeSelector={ZONE: "eu-central-1a"}),
         restore_objects.service("taster"),
     ]
     for obj in application:
         obj["metadata"]["namespace"] = "cellar"
-    velero.cluster.apply(application)
-    velero.back_up("tasting", includedNamespaces=["cellar"], snapshotVolumes=False)
-    for obj in application:
-        velero.cluster.resource(obj["apiVersion"], obj["kind"]).delete("taster", "cellar")
-    given = plan.load(
-        velero.write(tmp_path, backup="tasting", namespaces=["cellar"], newCluster={})
-    ).velero
 
-    # Velero deletes its files with the Restore, so look while that exists.
-    during = []
-    inventory = velero_restore.backups.inventory
+    with temporary_objects(velero.cluster, application):
+        velero.back_up(backup_name, includedNamespaces=["cellar"], snapshotVolumes=False)
 
-    def list_bucket(cluster: Cluster) -> Any:
-        during.extend(opened(velero.store).items())
-        return inventory(cluster)
 
-    monkeypatch.setattr(velero_restore.backups, "inventory", list_bucket)
-    shared = tmp_path / "shared"
-    shared.mkdir()
+def record_bucket_during_restore(patch, bucket):
+    """Velero deletes its files together with the Restore, so list the bucket while that exists."""
+    items = []
+    read_inventory = trial_restore.backups.inventory
+
+    def list_bucket_first(cluster):
+        items.extend(bucket.items())
+        return read_inventory(cluster)
+
+    patch.setattr(trial_restore.backups, "inventory", list_bucket_first)
+    return items
+
+
+@pytest.fixture(scope="module")
+def new_cluster_restore(velero, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("new")
+    tmpdir = tmp_path_factory.mktemp("tmpdir")
+    bucket = opened(velero.store)
+    back_up_application_with_claim(velero, "tasting")
+    settings = load_plan(velero, folder, backup="tasting", namespaces=["cellar"], newCluster={})
+
+    result = SimpleNamespace(judge=Judge(), tmpdir=tmpdir, mtime_before=tmpdir.stat().st_mtime_ns)
+    with (
+        kept(folder / "state", "new=local,nodes=1,sealed=true") as new,
+        velero.resting(),
+        pytest.MonkeyPatch.context() as patch,
+    ):
+        target = connect(new, "r-new", folder)
+        result.bucket_before = bucket.items()
+        result.bucket_during = record_bucket_during_restore(patch, bucket)
+        patch.setenv("TMPDIR", str(tmpdir))
+
+        backup = archive.read(settings, folder)
+        trial_restore.moves(result.judge, target, backup, settings, folder / "velero", None)
+    return result
+
+
+class TestRestoreIntoANewCluster:
+    def test_restores_the_application(self, new_cluster_restore):
+        judge = new_cluster_restore.judge
+
+        assert judge.conclude()[0] is Verdict.PASSED, judge.findings
+        assert restore_objects.results(judge.findings[-3:]) == {
+            "PersistentVolumeClaim wine": "not evaluated",
+            "Deployment taster": "passed",
+            "Service taster": "passed",
+        }
+
+    def test_does_not_write_to_the_bucket(self, new_cluster_restore):
+        assert new_cluster_restore.bucket_during == new_cluster_restore.bucket_before
+
+    def test_does_not_write_to_the_shared_temporary_directory(self, new_cluster_restore):
+        assert new_cluster_restore.tmpdir.stat().st_mtime_ns == new_cluster_restore.mtime_before
+
+
+@pytest.fixture(scope="module")
+def standby_restore(velero, tmp_path_factory):
+    """A restore by the Velero of another cluster, which reads the same bucket and has the CRD."""
+    folder = tmp_path_factory.mktemp("velero-west")
+    settings = load_plan(velero, folder, backup="good", otherCluster="west")
+    backup = archive.read(settings, folder)
+    crds = [obj for obj in vault_manifests() if obj["kind"] == "CustomResourceDefinition"]
+
     judge = Judge()
-    with kept(tmp_path / "state", "new=local,nodes=1,sealed=true") as new, velero.resting():
-        target = Cluster(
-            new.state, LocalProvider(), run=Run("r-new", "test", 2**31), private=tmp_path
-        )
-        before = (opened(velero.store).items(), shared.stat().st_mtime_ns)
-        monkeypatch.setenv("TMPDIR", str(shared))
-        velero_restore.moves(
-            judge, target, archive.read(given, tmp_path), given, tmp_path / "velero", None
-        )
+    with kept(tmp_path_factory.mktemp("west"), "west=local,nodes=1") as started, velero.resting():
+        west = connect(started, "r-west", folder)
+        west.apply(crds)
+        west.await_kinds(crds)
 
-    assert (during, shared.stat().st_mtime_ns) == before
-    assert judge.conclude()[0] is Verdict.PASSED, judge.findings
-    assert restore_objects.results(judge.findings[-3:]) == {
-        "PersistentVolumeClaim wine": "not evaluated",
-        "Deployment taster": "passed",
-        "Service taster": "passed",
-    }
+        with server.running(west, folder) as standby_server:
+            standby_server.keep(velero.store, read_only=True)
+            trial_restore.restores(judge, west, backup, settings, source=velero.cluster)
+        return SimpleNamespace(judge=judge, leftover_namespaces=leftover_restore_namespaces(west))
 
 
-def test_the_velero_of_another_cluster_brings_it_back(
-    velero: Velero, tmp_path: Path, tmp_path_factory: pytest.TempPathFactory
-) -> None:
-    """It finds the backup in the store that both read, and restores it into scratch namespaces, which go again. The
-    definition of the custom kind is there already."""
-    given = plan.load(velero.write(tmp_path, backup="good", otherCluster="west")).velero
-    assert given
-    judge, held = Judge(), archive.read(given, tmp_path)
-    vault = manifests.load([ROOT / "fixtures" / "restore" / "vault.yaml"])
-    with kept(tmp_path_factory.mktemp("west"), "west=local,nodes=1") as found, velero.resting():
-        folder = tmp_path_factory.mktemp("velero-west")
-        west = Cluster(
-            found.state, LocalProvider(), run=Run("r-west", "test", 2**31), private=folder
-        )
-        definitions = [one for one in vault if one["kind"] == "CustomResourceDefinition"]
-        west.apply(definitions)
-        west.await_kinds(definitions)
-        with server.running(west, folder) as other:
-            other.keep(velero.store, read_only=True)
-            velero_restore.restores(judge, west, held, given, source=velero.cluster)
-        spaces = [one["metadata"] for one in west.resource("v1", "Namespace").list()]
-    assert judge.conclude()[0] is Verdict.PASSED, judge.findings
-    assert any(
-        f.subject.endswith("/main-street-1") and f.verdict is Verdict.PASSED for f in judge.findings
+class TestRestoreInAStandbyCluster:
+    def test_restores_the_application_with_its_custom_resource(self, standby_restore):
+        judge = standby_restore.judge
+
+        assert judge.conclude()[0] is Verdict.PASSED, judge.findings
+        passed = [finding for finding in judge.findings if finding.verdict is Verdict.PASSED]
+        assert any(finding.subject.endswith("/main-street-1") for finding in passed)
+
+    def test_deletes_its_namespaces(self, standby_restore):
+        assert standby_restore.leftover_namespaces == []
+
+
+def skip_unless_served(cluster, objects):
+    served = {(kind.api_version, kind.kind) for kind in cluster.client.discovery.kinds}
+    missing = {obj["kind"] for obj in objects if (obj["apiVersion"], obj["kind"]) not in served}
+    if missing:
+        kinds = ", ".join(sorted(missing))
+        version = cluster.capabilities.version
+        pytest.skip(f"Kubernetes {version} does not serve {kinds}: K8SHA_BIN_DIR with 1.36 does")
+
+
+@pytest.fixture(params=MUTANTS, ids=lambda mutant: mutant.name)
+def mutant(request, velero, tmp_path):
+    """A mutant whose objects are in the cluster, and whose files are in ``tmp_path``."""
+    mutant = request.param
+    skip_unless_served(velero.cluster, mutant.overlay)
+    for name, text in mutant.files.items():
+        (tmp_path / name).write_text(text)
+
+    # One at a time, because a mutant may break a storage location after a backup to it.
+    for obj in mutant.overlay:
+        velero.apply([obj])
+
+    yield mutant
+
+    delete_objects(velero.cluster, mutant.overlay)
+
+
+def assert_check_detects(mutant, check, velero, folder):
+    expected = detection.only(mutant, check)
+    settings = manifests.fill(mutant.plan, {"folder": str(folder)})
+
+    if check == NEW_CLUSTER_CHECK:
+        results = run_new_cluster_check(velero, folder, settings)
+        assert results[check]["verdict"] == "failed", results[check]
+        detection.assert_detected(expected, results)
+        return
+
+    # A new or deleted admission policy takes effect after a delay. Each attempt may be a whole restore.
+    eventually(
+        lambda: detection.mismatch(expected, {check: velero.ask(folder, check, **settings)}),
+        what=f"{check} fails on {mutant.name}",
+        timeout=300,
+        accept=lambda mismatch: not mismatch,
+        describe=str,
     )
-    assert [
-        m["name"] for m in spaces if "restore" in m["name"] and not m.get("deletionTimestamp")
-    ] == []
 
 
-@pytest.mark.parametrize("name", sorted(MUTANTS))
-def test_the_mutant_fails_its_checks(name: str, velero: Velero, tmp_path: Path) -> None:
-    """Velero itself says `Completed` of a backup that lacks a kind; the check does not."""
-    mutant = MUTANTS[name]
-    served = {(kind.api_version, kind.kind) for kind in velero.cluster.client.discovery.kinds}
-    if unserved := {
-        one["kind"] for one in mutant.overlay if (one["apiVersion"], one["kind"]) not in served
-    }:
-        version = velero.cluster.capabilities.version
-        pytest.skip(
-            f"Kubernetes {version} does not serve {', '.join(sorted(unserved))}: K8SHA_BIN_DIR with 1.36 does"
-        )
-    for file, text in mutant.files.items():
-        (tmp_path / file).write_text(text)
-    for one in mutant.overlay:
-        # Each when the one before is worked on: a location may break after its backup.
-        velero.apply([one])
-    given = manifests.fill(mutant.plan, {"folder": str(tmp_path)})
-    try:
-        if any(one["metadata"]["name"] == name for one in mutant.overlay) and "hook" not in name:
-            assert velero.status("Backup", name)["phase"] == "Completed"
-        for check in mutant.checks:
-            part = detection.only(mutant, check)
-            if check == MOVES:
-                with velero.resting():
-                    results, said = judged(velero, tmp_path, [check], **given)
-                assert results[check]["verdict"] == Verdict.FAILED, said
-                detection.assert_detected(part, results)
-                continue
-            # Admission does what a policy says a moment after that was made, and so long what an earlier one said.
-            # Each look may be a restore, which takes its time.
-            eventually(
-                lambda check=check, part=part: detection.mismatch(
-                    part, {check: velero.ask(tmp_path, check, **given)}
-                ),
-                what=f"{check} fails on {name}",
-                timeout=300,
-                accept=lambda mismatch: not mismatch,
-                describe=str,
-            )
-    finally:
-        for one in {(one["kind"], one["metadata"]["name"]): one for one in mutant.overlay}.values():
-            meta = one["metadata"]
-            velero.cluster.resource(one["apiVersion"], one["kind"]).delete(
-                meta["name"], meta.get("namespace", "")
-            )
+def test_the_mutant_fails_its_checks(mutant, velero, tmp_path):
+    has_own_backup = any(obj["metadata"]["name"] == mutant.name for obj in mutant.overlay)
+    if has_own_backup and "hook" not in mutant.name:
+        # Velero itself reports no problem, so the check cannot rely on the phase.
+        assert velero.status("Backup", mutant.name)["phase"] == "Completed"
+
+    for check in mutant.checks:
+        assert_check_detects(mutant, check, velero, tmp_path)
 
 
-def test_a_volume_with_a_snapshot_is_saved(velero: Velero, tmp_path: Path) -> None:
-    """By Velero's own plugin, which asks the cloud for it. Of another namespace that backup says nothing."""
-    answer = velero.ask(tmp_path, "RST-VEL-007", backup="cellar", namespaces=["cellar"])
-    assert answer.verdict is Verdict.PASSED, answer.reason
-    answer = velero.ask(tmp_path, "RST-VEL-007", backup="cellar", namespaces=["cellar", "vault"])
-    assert answer.verdict is Verdict.INCONCLUSIVE, answer.reason
+class TestVolumes:
+    def test_a_volume_with_a_snapshot_passes(self, velero, tmp_path):
+        result = velero.ask(tmp_path, VOLUME_CHECK, backup="cellar", namespaces=["cellar"])
+
+        assert result.verdict is Verdict.PASSED, result.reason
+
+    def test_a_namespace_outside_the_backup_is_inconclusive(self, velero, tmp_path):
+        result = velero.ask(tmp_path, VOLUME_CHECK, backup="cellar", namespaces=["cellar", "vault"])
+
+        assert result.verdict is Verdict.INCONCLUSIVE, result.reason
 
 
-def test_a_schedule_may_have_a_resource_policy(velero: Velero, tmp_path: Path) -> None:
-    """One by which Velero saves every volume passes. One that nobody understands leaves it open."""
-    name, cluster = "policed-cellar", velero.cluster
-    policy = "version: v1\nvolumePolicies:\n- {conditions: {csi: {driver: ebs.csi.aws.com}}, action: {type: %s}}\n"
-    about = {
+def resource_policy(action):
+    rule = {"conditions": {"csi": {"driver": "ebs.csi.aws.com"}}, "action": {"type": action}}
+    return {
         "apiVersion": "v1",
         "kind": "ConfigMap",
-        "metadata": {"name": name, "namespace": "velero"},
+        "metadata": {"name": "ebs-volumes", "namespace": "velero"},
+        "data": {"policy.yaml": yaml.safe_dump({"version": "v1", "volumePolicies": [rule]})},
     }
+
+
+@pytest.fixture(scope="class")
+def schedule_with_resource_policy(velero):
+    """The schedule ``with-policy``, and a backup of the same name."""
     template = {
         "includedNamespaces": ["cellar"],
         "volumeSnapshotLocations": ["disks"],
-        "resourcePolicy": {"kind": "configmap", "name": name},
+        "resourcePolicy": {"kind": "configmap", "name": "ebs-volumes"},
         "ttl": "720h0m0s",
     }
-    schedule = {**NIGHTLY, "metadata": {"name": name, "namespace": "velero"}}
-    schedule["spec"] = {"schedule": "0 1 * * *", "template": template}
-    cluster.apply([{**about, "data": {"policy.yaml": policy % "snapshot"}}])
+    schedule = nightly_schedule("with-policy", template)
+    policy = resource_policy("snapshot")
     try:
-        velero.apply([schedule])
-        velero.back_up(name, {"velero.io/schedule-name": name}, **template)
-        for check in ("RST-VEL-004", "RST-VEL-007"):
-            answer = velero.ask(tmp_path, check, backup=name, namespaces=["cellar"])
-            assert answer.verdict is Verdict.PASSED, answer.reason
-        cluster.apply([{**about, "data": {"policy.yaml": policy % "forget"}}])
-        answer = velero.ask(tmp_path, "RST-VEL-004", namespaces=["cellar"])
-        assert (answer.verdict, "action" in answer.reason) == (Verdict.INCONCLUSIVE, True), (
-            answer.reason
-        )
+        velero.apply([policy, schedule])
+        velero.back_up("with-policy", {"velero.io/schedule-name": "with-policy"}, **template)
+        yield
     finally:
-        cluster.resource(API, "Schedule").delete(name, "velero")
-        cluster.resource("v1", "ConfigMap").delete(name, "velero")
+        delete_objects(velero.cluster, [schedule, policy])
 
 
-JOB: dict[str, Any] = {
-    "template": {"spec": {"restartPolicy": "Never", "containers": [{"name": "m", "image": "m"}]}}
-}
-LIVE: list[dict[str, Any]] = [
-    {
-        "apiVersion": "batch/v1",
-        "kind": "CronJob",
-        "metadata": {"name": "mirror", "namespace": "vault"},
-        "spec": {"schedule": "0 3 * * *", "jobTemplate": {"spec": JOB}},
-    },
-    {
-        "apiVersion": "networking.k8s.io/v1",
-        "kind": "Ingress",
-        "metadata": {"name": "front", "namespace": "vault"},
-        "spec": {"defaultBackend": {"service": {"name": "counter", "port": {"number": 80}}}},
-    },
-]
+@pytest.mark.usefixtures("schedule_with_resource_policy")
+class TestResourcePolicy:
+    @pytest.mark.parametrize("check", [SCHEDULE_CHECK, VOLUME_CHECK])
+    def test_a_snapshot_of_every_volume_passes(self, velero, tmp_path, check):
+        velero.cluster.apply([resource_policy("snapshot")])
+
+        result = velero.ask(tmp_path, check, backup="with-policy", namespaces=["cellar"])
+
+        assert result.verdict is Verdict.PASSED, result.reason
+
+    def test_an_unknown_action_is_inconclusive(self, velero, tmp_path):
+        velero.cluster.apply([resource_policy("forget")])
+
+        result = velero.ask(tmp_path, SCHEDULE_CHECK, namespaces=["cellar"])
+
+        assert result.verdict is Verdict.INCONCLUSIVE, result.reason
+        assert "action" in result.reason
 
 
-def test_a_trial_takes_no_users_and_runs_no_jobs(
-    velero: Velero, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """What would be at work beside the application is not restored there; all else of the namespace is."""
-    cluster, there, delete = velero.cluster, set[str](), velero.cluster.delete_namespace
+def record_restored_objects(patch, cluster):
+    """Lists the CronJobs, Ingresses and Secrets of each namespace just before it is deleted."""
+    kinds = {"CronJob": "batch/v1", "Ingress": "networking.k8s.io/v1", "Secret": "v1"}
+    restored = set()
+    delete_namespace = cluster.delete_namespace
 
-    def look(name: str, **how: Any) -> None:
-        for kind in (*((one["apiVersion"], one["kind"]) for one in LIVE), ("v1", "Secret")):
-            there.update(
-                f"{kind[1]} {one['metadata']['name']}" for one in cluster.resource(*kind).list(name)
-            )
-        delete(name, **how)
+    def list_objects_first(namespace, **options):
+        for kind, api_version in kinds.items():
+            objects = cluster.resource(api_version, kind).list(namespace)
+            restored.update(f"{kind} {obj['metadata']['name']}" for obj in objects)
+        delete_namespace(namespace, **options)
 
-    monkeypatch.setattr(cluster, "delete_namespace", look)
-    cluster.apply(LIVE)
-    try:
+    patch.setattr(cluster, "delete_namespace", list_objects_first)
+    return restored
+
+
+def test_a_trial_restore_skips_cron_jobs_and_ingresses(velero, tmp_path, monkeypatch):
+    """Their copies would run jobs and receive traffic beside the live application."""
+    restored = record_restored_objects(monkeypatch, velero.cluster)
+
+    with temporary_objects(velero.cluster, list(yaml.safe_load_all(CRON_JOB_AND_INGRESS))):
         velero.back_up("live", includedNamespaces=["vault"])
-        answer = velero.ask(tmp_path, "RST-VEL-003", backup="live")
-    finally:
-        for one in LIVE:
-            cluster.resource(one["apiVersion"], one["kind"]).delete(
-                one["metadata"]["name"], "vault"
-            )
-    assert answer.verdict is Verdict.PASSED, answer.reason
-    assert there == {"Secret combination"}
-    assert "CronJob vault/mirror" in answer.describe(Verdict.NOT_EVALUATED)
+        result = velero.ask(tmp_path, TRIAL_RESTORE_CHECK, backup="live")
+
+    assert result.verdict is Verdict.PASSED, result.reason
+    assert restored == {"Secret combination"}
+    assert "CronJob vault/mirror" in result.describe(Verdict.NOT_EVALUATED)
 
 
-def test_a_store_without_the_backup_leaves_it_open(velero: Velero, tmp_path: Path) -> None:
-    """A backup that is not there is neither complete nor not."""
-    for check in ("RST-VEL-001", "RST-VEL-002"):
-        answer = velero.ask(tmp_path, check, backup="nobody")
-        assert answer.verdict is Verdict.INCONCLUSIVE, answer.reason
+def copy_good_backup(velero, name, change_archive):
+    bucket = opened(velero.store)
+    keys = [item.key for item in bucket.items() if "/backups/good/" in item.key]
+
+    with aws_client("s3", velero.store.endpoint) as client:
+        for key in keys:
+            body = bucket.get(key)
+            if key.endswith("/good.tar.gz"):
+                body = change_archive(body)
+            client.put_object(Bucket=velero.store.bucket, Key=key.replace("good", name), Body=body)
 
 
-def test_what_was_changed_in_the_store_is_seen(velero: Velero, tmp_path: Path) -> None:
-    """Between the backup and its restore: a whole archive of something else, and one that was cut."""
-    import boto3
+def change_currency(tarball):
+    return gzip.compress(gzip.decompress(tarball).replace(b'"EUR"', b'"USD"'))
 
-    bucket, writer = (
-        opened(velero.store),
-        boto3.client("s3", s3.REGION, endpoint_url=velero.store.endpoint, **s3.KEYS),
-    )
-    for item in bucket.items():
-        if "/backups/good/" in item.key:
-            content = cut = bucket.get(item.key)
-            if item.key.endswith("/good.tar.gz"):
-                content = gzip.compress(gzip.decompress(content).replace(b'"EUR"', b'"USD"'))
-                cut = cut[: len(cut) // 2]
-            for name, body in (("changed", content), ("cut", cut)):
-                writer.put_object(
-                    Bucket=velero.store.bucket, Key=item.key.replace("good", name), Body=body
-                )
-    writer.close()
-    answer = velero.ask(tmp_path, "RST-VEL-001", backup="changed")
-    assert answer.verdict is Verdict.FAILED, answer.reason
-    assert detection.failures(answer)[0] == ("ConfigMap vault/ledger", "differs-from-backup"), (
-        answer.describe()
-    )
-    assert "data.currency" in answer.describe()
-    answer = velero.ask(tmp_path, "RST-VEL-001", backup="cut")
-    assert set(detection.failures(answer)) == {("backup cut", "unreadable-backup")}, answer.reason
+
+def truncate(tarball):
+    return tarball[: len(tarball) // 2]
+
+
+class TestDamagedStore:
+    @pytest.mark.parametrize("check", [CONTENT_CHECK, STATUS_CHECK])
+    def test_a_missing_backup_is_inconclusive(self, velero, tmp_path, check):
+        result = velero.ask(tmp_path, check, backup="missing")
+
+        assert result.verdict is Verdict.INCONCLUSIVE, result.reason
+
+    def test_a_modified_archive_fails_with_the_field_that_differs(self, velero, tmp_path):
+        copy_good_backup(velero, "modified", change_currency)
+
+        result = velero.ask(tmp_path, CONTENT_CHECK, backup="modified")
+
+        assert result.verdict is Verdict.FAILED, result.reason
+        assert detection.failures(result)[0] == ("ConfigMap vault/ledger", "differs-from-backup")
+        assert "data.currency" in result.describe()
+
+    def test_a_truncated_archive_fails_as_unreadable(self, velero, tmp_path):
+        copy_good_backup(velero, "truncated", truncate)
+
+        result = velero.ask(tmp_path, CONTENT_CHECK, backup="truncated")
+
+        assert set(detection.failures(result)) == {("backup truncated", "unreadable-backup")}

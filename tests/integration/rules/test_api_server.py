@@ -1,16 +1,14 @@
-"""Quotas, limit ranges, Pod Security and the reach of policies beside dry runs; and a list that expires."""
+"""Compares our predictions of admission with dry runs on a real API server, and lists across a compaction.
 
-from __future__ import annotations
+Each comparison generates cases, predicts the answer to each, and passes both to `ControlPlane.compare`.
+"""
 
 from fractions import Fraction
 from functools import partial
 from itertools import product
-from random import Random
-from typing import Any
 
 import pytest
 
-from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.kubernetes.quota_scopes import PodTraits
 from pytest_k8sha.core.kubernetes.versions import minor_of
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
@@ -24,376 +22,458 @@ from pytest_k8sha.rules.workloads.pod_specs import containers
 from tests.integration.rules.helpers.control_plane import (
     CONTAINER,
     DEADLINE,
-    ControlPlane,
     each,
     manifest,
     pod_of,
     workload,
 )
 
-CLASSES = ["gold", "silver", "unnamed"]
-TRAITS = [
-    PodTraits(*traits)
-    for traits in product((False, True), (False, True), ["", *CLASSES], (False, True))
+CLASSES_IN_QUOTAS = ["gold", "silver"]
+PRIORITY_CLASSES = [*CLASSES_IN_QUOTAS, "unnamed"]
+ALL_POD_TRAITS = [
+    PodTraits(terminating, best_effort, priority_class, cross_namespace_affinity)
+    for terminating in (False, True)
+    for best_effort in (False, True)
+    for priority_class in ("", *PRIORITY_CLASSES)
+    for cross_namespace_affinity in (False, True)
 ]
+# A quota can have at most one scope of each group.
+SCOPE_GROUPS = [
+    ["Terminating", "NotTerminating"],
+    ["BestEffort", "NotBestEffort"],
+    ["CrossNamespacePodAffinity"],
+    ["PriorityClass"],
+]
+REQUIRED_RESOURCES = ["requests.cpu", "requests.memory", "limits.memory"]
 
 
-def sized(namespace: str, request: int, limit: int) -> Object:
+class PredictedDenials:
+    """Collects pods, each with our prediction of whether an admission plugin denies it."""
+
+    def __init__(self, plugin):
+        self.plugin = plugin
+        self.pods = []
+        self.predictions = []
+        self.descriptions = []
+
+    def add(self, pod, *, denied, description):
+        self.pods.append(pod)
+        self.predictions.append(denied)
+        self.descriptions.append(description)
+
+    def assert_match(self, plane, title):
+        denies = partial(plane.denies, self.plugin)
+        plane.compare(title, self.descriptions, self.predictions, lambda: each(denies, self.pods))
+
+
+def pod_with_cpu(namespace, request, limit):
     resources = {"requests": {"cpu": request}, "limits": {"cpu": limit}}
     return manifest("Pod", "pod", namespace, containers=[{**CONTAINER, "resources": resources}])
 
 
-def pod_with(namespace: str, traits: PodTraits) -> Object:
-    pod = (
-        manifest("Pod", "pod", namespace, containers=[CONTAINER])
-        if traits.best_effort
-        else sized(namespace, 1, 1)
-    )
-    pod["spec"]["priorityClassName"] = traits.priority_class
+def pod_with_traits(namespace, traits):
+    pod = pod_with_cpu(namespace, request=1, limit=1)
+    spec = pod["spec"]
+    spec["priorityClassName"] = traits.priority_class
+    if traits.best_effort:
+        spec["containers"] = [CONTAINER]
     if traits.terminating:
-        pod["spec"]["activeDeadlineSeconds"] = 60
+        spec["activeDeadlineSeconds"] = 60
     if traits.cross_namespace_affinity:
         term = {"topologyKey": HOSTNAME, "namespaces": ["elsewhere"]}
-        pod["spec"]["affinity"] = {
-            "podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}
-        }
+        affinity = {"requiredDuringSchedulingIgnoredDuringExecution": [term]}
+        spec["affinity"] = {"podAffinity": affinity}
     return pod
 
 
-def scopes(random: Random) -> Object:
-    """Up to two scopes that do not contradict each other, in either notation."""
-    families = [
-        ["Terminating", "NotTerminating"],
-        ["BestEffort", "NotBestEffort"],
-        ["CrossNamespacePodAffinity"],
-    ]
-    names, expressions = [], list[Object]()
-    for name in map(
-        random.choice, random.sample([*families, ["PriorityClass"]], random.randint(1, 2))
-    ):
-        operator = (
-            random.choice(["In", "NotIn", "Exists", "DoesNotExist"])
-            if name == "PriorityClass"
-            else "Exists"
-        )
-        values = random.sample(CLASSES[:2], random.randint(1, 2)) if operator.endswith("In") else []
-        if operator == "Exists" and random.random() < 0.5:
-            names.append(name)
-        else:
-            expressions.append({"scopeName": name, "operator": operator, "values": values})
-    return {"scopes": names} | (
-        {"scopeSelector": {"matchExpressions": expressions}} if expressions else {}
-    )
+# ResourceQuota
 
 
-def enforce(
-    plane: ControlPlane, specs: list[list[Object]]
-) -> dict[str, list[resource_limits.Quota]]:
-    """A namespace for each list of quotas, and the quotas as we read them."""
-    by_namespace = {plane.namespace(): quotas for quotas in specs}
-    plane.create(
-        manifest("ResourceQuota", f"q{n}", namespace, **spec)
-        for namespace, quotas in by_namespace.items()
-        for n, spec in enumerate(quotas)
-    )
+def create_quotas(plane, spec_lists):
+    """Creates a namespace for each list of specs. Returns the quotas as we read them, by namespace."""
+    namespaces = []
+    quotas = []
+    for specs in spec_lists:
+        namespace = plane.namespace()
+        namespaces.append(namespace)
+        for number, spec in enumerate(specs):
+            quotas.append(manifest("ResourceQuota", f"q{number}", namespace, **spec))
+    plane.create(quotas)
+
     eventually(
         lambda: all(quota["status"] for quota in plane.resource("ResourceQuota").list()),
+        what="every quota has a status",
         timeout=DEADLINE,
     )
-    return {
-        namespace: resource_limits.quotas(plane.cluster, namespace) for namespace in by_namespace
+    return {namespace: resource_limits.quotas(plane.cluster, namespace) for namespace in namespaces}
+
+
+def random_scope_expression(random, scope):
+    expression = {"scopeName": scope, "operator": "Exists", "values": []}
+    if scope == "PriorityClass":
+        expression["operator"] = random.choice(["In", "NotIn", "Exists", "DoesNotExist"])
+    if expression["operator"] in {"In", "NotIn"}:
+        expression["values"] = random.sample(CLASSES_IN_QUOTAS, random.randint(1, 2))
+    return expression
+
+
+def random_quota_of_zero_pods(random):
+    """Has one or two scopes, each in either ``scopes`` or ``scopeSelector``."""
+    spec = {"hard": {random.choice(["pods", "count/pods"]): 0}, "scopes": []}
+    expressions = []
+    for group in random.sample(SCOPE_GROUPS, random.randint(1, 2)):
+        scope = random.choice(group)
+        expression = random_scope_expression(random, scope)
+        if expression["operator"] == "Exists" and random.random() < 0.5:
+            spec["scopes"].append(scope)
+        else:
+            expressions.append(expression)
+
+    if expressions:
+        spec["scopeSelector"] = {"matchExpressions": expressions}
+    return spec
+
+
+def test_a_quota_counts_the_pods_that_match_its_scopes(plane, random):
+    plane.create(manifest("PriorityClass", name) | {"value": 1} for name in PRIORITY_CLASSES)
+    quotas = create_quotas(plane, [[random_quota_of_zero_pods(random)] for _ in range(40)])
+
+    denials = PredictedDenials(QUOTA)
+    for namespace, (quota,) in quotas.items():
+        for traits in random.sample(ALL_POD_TRAITS, 8):
+            is_counted = all(scope.matches(traits) for scope in quota.scopes)
+            pod = pod_with_traits(namespace, traits)
+            denials.add(pod, denied=is_counted, description=(namespace, quota.scopes, traits))
+
+    denials.assert_match(plane, "quotas: scopes")
+
+
+def zero_quota_variants(resource):
+    """Yields lists of quota specs that try to forbid the resource, with different names and scopes."""
+    names = [resource, f"count/{resource}"]
+    if resource == "requests.cpu":
+        names.append("cpu")
+
+    for name in names:
+        unscoped = {"hard": {name: 0}, "scopes": []}
+        yield [unscoped]
+
+        # The API server rejects scopes on the other standard resource names.
+        if name.startswith("count/") or resource in {"pods", "requests.cpu"}:
+            terminating = unscoped | {"scopes": ["Terminating"]}
+            yield [terminating]
+            yield [terminating, unscoped | {"scopes": ["NotTerminating"]}]
+            yield [unscoped | {"scopes": ["NotBestEffort"]}]
+
+
+def objects_that_consume(resource, namespace):
+    if resource == "persistentvolumeclaims":
+        spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+        return [manifest("PersistentVolumeClaim", "data", namespace, **spec)]
+    if resource == "services.loadbalancers":
+        return [manifest("Service", "front", namespace, type="LoadBalancer", ports=[{"port": 80}])]
+
+    variants = [PodTraits(), PodTraits(terminating=True)]
+    if resource == "pods":
+        variants += [PodTraits(best_effort=True), PodTraits(terminating=True, best_effort=True)]
+    return [pod_with_traits(namespace, traits) for traits in variants]
+
+
+def is_reported_as_bounded(resource, namespace, quotas):
+    """The answer of TEN-QUO-003."""
+    findings = {finding.subject: finding for finding in resource_limits.bounded(namespace, quotas)}
+    return findings[f"{namespace}: {resource}"].ok
+
+
+def test_a_resource_is_bounded_if_a_zero_quota_denies_every_consumer(plane):
+    resources = ["pods", "requests.cpu", "persistentvolumeclaims", "services.loadbalancers"]
+    cases = [(resource, specs) for resource in resources for specs in zero_quota_variants(resource)]
+    quotas = create_quotas(plane, [specs for _, specs in cases])
+
+    predicted = []
+    consumers = []
+    for (resource, _), namespace in zip(cases, quotas, strict=True):
+        predicted.append(is_reported_as_bounded(resource, namespace, quotas[namespace]))
+        consumers.append(objects_that_consume(resource, namespace))
+
+    def denies_all(objects):
+        return all(plane.denies(QUOTA, obj) for obj in objects)
+
+    plane.compare("quotas: names and splits", cases, predicted, lambda: each(denies_all, consumers))
+
+
+def random_cpu_quotas(random):
+    specs = []
+    for _ in range(random.randint(1, 2)):
+        hard = {}
+        for name in random.sample(["cpu", "requests.cpu", "limits.cpu"], random.randint(1, 3)):
+            notation = random.choice(["{}", "{}500m", "{}e0", "0.00{}k"])
+            hard[name] = notation.format(random.randint(1, 8))
+
+        scopes = random.choice([[], [], ["Terminating"], ["NotTerminating"]])
+        specs.append({"hard": hard, "scopes": scopes})
+    return specs
+
+
+def test_quotas_deny_a_pod_that_needs_more_cpu_than_remains(plane, random):
+    quotas_by_namespace = create_quotas(plane, [random_cpu_quotas(random) for _ in range(25)])
+
+    denials = PredictedDenials(QUOTA)
+    for namespace, quotas in quotas_by_namespace.items():
+        remaining = resource_limits.left(quotas, "requests.cpu", "limits.cpu")
+        for cpus in range(1, 9):
+            exceeds_quota = remaining is not None and cpus > remaining
+            pod = pod_with_cpu(namespace, request=cpus, limit=cpus)
+            denials.add(pod, denied=exceeds_quota, description=(namespace, cpus, quotas))
+
+    denials.assert_match(plane, "quotas: amounts")
+
+
+# LimitRange
+
+
+def random_cpu_limit_range(random, name, namespace, max_ratio):
+    """Sets two of the three kinds of bound."""
+    bounds = {
+        "min": random.randint(1, 3),
+        "max": random.randint(9, 12),
+        "maxLimitRequestRatio": max_ratio,
     }
+    item = {"type": "Container"}
+    for field in random.sample(list(bounds), 2):
+        item[field] = {"cpu": bounds[field]}
+    return manifest("LimitRange", name, namespace, limits=[item])
 
 
-def test_quota_scopes(plane: ControlPlane, random: Random) -> None:
-    """A quota of no pods refuses exactly the pods that we say it counts."""
-    plane.create(manifest("PriorityClass", name) | {"value": 1} for name in CLASSES)
-    quotas = enforce(
-        plane,
-        [
-            [{"hard": {random.choice(["pods", "count/pods"]): 0}, **scopes(random)}]
-            for _ in range(40)
-        ],
+def is_out_of_bounds(bounds, request, limit):
+    return (
+        request < bounds.least.get("cpu", 0)
+        or limit > bounds.most.get("cpu", limit)
+        or Fraction(limit, request) > bounds.ratio.get("cpu", limit)
     )
-    cases = [
-        (space, quota.scopes, traits)
-        for space, (quota,) in quotas.items()
-        for traits in random.sample(TRAITS, 8)
-    ]
-    ours = [
-        all(scope.matches(traits) for scope in quota_scopes) for _, quota_scopes, traits in cases
-    ]
-    pods = [pod_with(namespace, traits) for namespace, _, traits in cases]
-    plane.compare("quotas: scopes", cases, ours, lambda: each(partial(plane.denies, QUOTA), pods))
 
 
-def test_quota_forms(plane: ControlPlane) -> None:
-    """Where TEN-QUO-003 calls a resource bounded, by any name of it and any split, no object gets past a quota of 0."""
-
-    def consumers(resource: str, namespace: str) -> list[Object]:
-        if resource == "persistentvolumeclaims":
-            size = {"requests": {"storage": "1Gi"}}
-            return [
-                manifest(
-                    "PersistentVolumeClaim",
-                    "data",
-                    namespace,
-                    accessModes=["ReadWriteOnce"],
-                    resources=size,
-                )
-            ]
-        if resource == "services.loadbalancers":
-            return [
-                manifest("Service", "front", namespace, type="LoadBalancer", ports=[{"port": 80}])
-            ]
-        kinds = product((False, True), (False, resource == "pods"))
-        return [pod_with(namespace, PodTraits(*traits)) for traits in kinds]
-
-    splits: list[list[list[str]]] = [
-        [[]],
-        [["Terminating"]],
-        [["Terminating"], ["NotTerminating"]],
-        [["NotBestEffort"]],
-    ]
-    cases = [
-        (resource, [{"hard": {name: 0}, "scopes": names} for names in split])
-        for resource in ("pods", "requests.cpu", "persistentvolumeclaims", "services.loadbalancers")
-        for name in dict.fromkeys(
-            [resource, f"count/{resource}", resource.removeprefix("requests.")]
-        )
-        for split in (
-            splits
-            if name.startswith("count/") or resource in {"pods", "requests.cpu"}
-            else splits[:1]
-        )
-    ]
-    quotas = enforce(plane, [specs for _, specs in cases])
-    subjects = [
-        (resource, namespace) for (resource, _), namespace in zip(cases, quotas, strict=True)
-    ]
-    verdicts = {
-        result.subject: result.ok
-        for item in quotas.items()
-        for result in resource_limits.bounded(*item)
-    }
-    plane.compare(
-        "quotas: names and splits",
-        cases,
-        [verdicts[f"{namespace}: {resource}"] for resource, namespace in subjects],
-        lambda: each(
-            lambda subject: all(plane.denies(QUOTA, obj) for obj in consumers(*subject)), subjects
-        ),
-    )
-
-
-def test_quota_amounts(plane: ControlPlane, random: Random) -> None:
-    """A pod is refused exactly where it asks for more than we say that the quotas leave."""
-
-    def quota() -> Object:
-        names = random.sample(["cpu", "requests.cpu", "limits.cpu"], random.randint(1, 3))
-        hard = {
-            name: random.choice(["{}", "{}500m", "{}e0", "0.00{}k"]).format(random.randint(1, 8))
-            for name in names
-        }
-        return {
-            "hard": hard,
-            "scopes": random.choice([[], [], ["Terminating"], ["NotTerminating"]]),
-        }
-
-    quotas = enforce(plane, [[quota() for _ in range(random.randint(1, 2))] for _ in range(25)])
-    left = {
-        space: resource_limits.left(listed, "requests.cpu", "limits.cpu")
-        for space, listed in quotas.items()
-    }
-    cases = [(namespace, size, quotas[namespace]) for namespace in quotas for size in range(1, 9)]
-    pods = [sized(namespace, size, size) for namespace, size, _ in cases]
-    ours = [size > (left[namespace] or size) for namespace, size, _ in cases]
-    plane.compare("quotas: amounts", cases, ours, lambda: each(partial(plane.denies, QUOTA), pods))
-
-
-def test_bounds_of_limit_ranges(plane: ControlPlane, random: Random) -> None:
-    """Two LimitRanges refuse exactly the containers outside the bounds that we merge from them."""
-    cases, pods, ours = [], [], []
+def test_two_limit_ranges_deny_a_container_outside_their_merged_bounds(plane, random):
+    denials = PredictedDenials(LIMITS)
     for _ in range(20):
         namespace = plane.namespace()
-        for name in "ab":
-            values = {
-                "min": random.randint(1, 3),
-                "max": random.randint(9, 12),
-                "maxLimitRequestRatio": 2 + (name > "a"),
-            }
-            item = {
-                "type": "Container",
-                **{key: {"cpu": values[key]} for key in random.sample([*values], 2)},
-            }
-            plane.create([manifest("LimitRange", name, namespace, limits=[item])])
+        plane.create([random_cpu_limit_range(random, "a", namespace, max_ratio=2)])
+        plane.create([random_cpu_limit_range(random, "b", namespace, max_ratio=3)])
+
         bounds = resource_limits.bounds(plane.cluster, namespace)
         for _ in range(10):
             request, limit = sorted(random.choices(range(1, 14), k=2))
-            cases.append((bounds, request, limit))
-            pods.append(sized(namespace, request, limit))
-            ours.append(
-                request < bounds.least.get("cpu", 0)
-                or limit > bounds.most.get("cpu", limit)
-                or Fraction(limit, request) > bounds.ratio.get("cpu", limit)
-            )
-    plane.compare(
-        "limit ranges: bounds", cases, ours, lambda: each(partial(plane.denies, LIMITS), pods)
-    )
+            denied = is_out_of_bounds(bounds, request, limit)
+            pod = pod_with_cpu(namespace, request, limit)
+            denials.add(pod, denied=denied, description=(bounds, request, limit))
+
+    denials.assert_match(plane, "limit ranges: bounds")
 
 
-def test_defaults_of_limit_ranges(plane: ControlPlane, random: Random) -> None:
-    """From the manifests alone, AVL-WRK-004 misses exactly the resources that the admitted pod lacks."""
+def random_resources(random, **amounts):
+    """Sets each field's amount for CPU, for memory, for both or for neither."""
+    fields = {}
+    for field, amount in amounts.items():
+        fields[field] = {name: amount for name in ("cpu", "memory") if random.random() < 0.25}
+    return fields
 
-    def some(**sizes: int) -> Object:
-        return {
-            key: {name: size for name in ("cpu", "memory") if random.random() < 0.25}
-            for key, size in sizes.items()
-        }
 
-    limits, cases = [], []
+def deployment_with_random_resources(random, namespace):
+    container = {**CONTAINER, "resources": random_resources(random, requests=2, limits=3)}
+    pod_spec = {"containers": [container]}
+    if random.random() < 0.3:
+        pod_spec["resources"] = random_resources(random, requests=5, limits=6)
+    return Workload(workload("Deployment", "app", namespace, pod_spec))
+
+
+def resources_missing_in_finding(finding):
+    return [name for name in REQUIRED_RESOURCES if f"no {name}" in finding.seen]
+
+
+def resources_missing_after_admission(plane, deployment):
+    spec = plane.resource("Pod").create(pod_of(deployment.obj), dry_run=True)["spec"]
+
+    present = set()
+    for resources in (spec.get("resources", {}), spec["containers"][0]["resources"]):
+        for field, amounts in resources.items():
+            present.update(f"{field}.{name}" for name in amounts)
+    return [name for name in REQUIRED_RESOURCES if name not in present]
+
+
+def test_a_resource_is_reported_as_missing_if_no_limit_range_defaults_it(plane, random):
+    """AVL-WRK-004 has to know from the manifests alone what the admitted pod lacks."""
+    limit_ranges = []
+    cases = []
     for _ in range(25):
-        namespace, item = (
-            plane.namespace(),
-            {"type": "Container", **some(min=1, defaultRequest=2, default=3, max=4)},
-        )
-        limits.append(manifest("LimitRange", "limits", namespace, limits=[item]))
-        for _ in range(8):
-            pod: Object = {"containers": [{**CONTAINER, "resources": some(requests=2, limits=3)}]}
-            pod |= {"resources": some(requests=5, limits=6)} if random.random() < 0.3 else {}
-            cases.append((item, Workload(workload("Deployment", "app", namespace, pod))))
-    plane.create(limits)
-    needed = ["requests.cpu", "requests.memory", "limits.memory"]
+        namespace = plane.namespace()
+        item = random_resources(random, min=1, defaultRequest=2, default=3, max=4)
+        item["type"] = "Container"
+        limit_ranges.append(manifest("LimitRange", "limits", namespace, limits=[item]))
+        cases += [(item, deployment_with_random_resources(random, namespace)) for _ in range(8)]
+    plane.create(limit_ranges)
+    deployments = [deployment for _, deployment in cases]
 
-    def lacking(case: tuple[Object, Workload]) -> list[str]:
-        spec = plane.resource("Pod").create(pod_of(case[1].obj), dry_run=True)["spec"]
-        parts = [*spec.get("resources", {}).items(), *spec["containers"][0]["resources"].items()]
-        return [
-            name
-            for name in needed
-            if name not in {f"{part}.{key}" for part, sizes in parts for key in sizes}
-        ]
+    findings = containers.resources(Inventory(deployments, limits=limit_ranges))
 
-    results = containers.resources(
-        Inventory([deployment for _, deployment in cases], limits=limits)
-    )
-    ours = [[name for name in needed if f"no {name}" in result.seen] for result in results]
-    plane.compare("limit ranges: defaults", cases, ours, lambda: each(lacking, cases))
+    predicted = [resources_missing_in_finding(finding) for finding in findings]
+    observe = partial(resources_missing_after_admission, plane)
+    plane.compare("limit ranges: defaults", cases, predicted, lambda: each(observe, deployments))
 
 
-def test_pod_security(plane: ControlPlane) -> None:
-    """Each violation is refused, in each kind of container, at exactly the levels and versions that we say."""
+# Pod Security admission
+
+
+@pytest.fixture(scope="module")
+def tenants_by_standard(plane):
+    """A tenant for each level and minor version of the Pod Security Standards."""
     newest = minor_of(plane.cluster.capabilities.version)
+    minors = [25, *range(33, newest + 1)]
+    label = "pod-security.kubernetes.io/enforce"
+
+    tenants = {}
+    for level, minor in product(["baseline", "restricted"], minors):
+        namespace = plane.namespace({label: level, f"{label}-version": f"v1.{minor}"})
+        tenants[level, minor] = Tenant(plane.cluster, "team", (namespace,), {})
+    return tenants
+
+
+def pod_security_violations(tenant):
+    """Each violation in each kind of container."""
     violations = (*pod_variants.BASELINE, *pod_variants.RESTRICTED)
     positions = (pod_variants.CONTAINER, pod_variants.INIT, pod_variants.SIDECAR)
-    label, cases, pods, ours = "pod-security.kubernetes.io/enforce", [], [], []
-    for level, minor in product(("baseline", "restricted"), (25, *range(33, newest + 1))):
-        namespace = plane.namespace({label: level, f"{label}-version": f"v1.{minor}"})
-        tenant = Tenant(plane.cluster, "team", (namespace,), {})
-        assert not plane.denies(POD_SECURITY, pod_variants.pod(tenant))
-        # 1.34 forbids every one.
-        for variant in pod_variants.variants(tenant, violations, positions, 34):
-            cases.append(f"{variant}, {level} v1.{minor}")
-            pods.append(variant.wrong)
-            ours.append(
-                variant.breach.level in {"baseline", level}
-                and variant.breach.is_forbidden(level, minor)
-            )
-    plane.compare(
-        "Pod Security", cases, ours, lambda: each(partial(plane.denies, POD_SECURITY), pods)
-    )
+    # Version 1.34 of the standards forbids all of them.
+    return pod_variants.variants(tenant, violations, positions, 34)
 
 
-def test_reach_of_admission_policies(plane: ControlPlane, random: Random) -> None:
-    """A policy that always fails refuses exactly the operations that TEN-POL-007 reads from it and its binding."""
+def test_pod_security_admits_the_pod_without_violations(plane, tenants_by_standard):
+    denied_by = [
+        standard
+        for standard, tenant in tenants_by_standard.items()
+        if plane.denies(POD_SECURITY, pod_variants.pod(tenant))
+    ]
 
-    def rules(*counts: int) -> list[Object]:
-        return [
-            {
-                "apiGroups": random.choice([["*"], ["", "apps"], ["apps"]]),
-                "apiVersions": random.choice([["*"], ["v1"]]),
-                "operations": random.choice([["*"], ["CREATE"], ["UPDATE"], ["CREATE", "UPDATE"]]),
-                "resources": random.choice(
-                    [["*"], ["*/*"], ["pods", "deployments"], ["deployments/*"], ["*/status"]]
-                ),
-                "resourceNames": random.choice([[]] * 7 + [["other"]]),
-                "scope": random.choice(["*"] * 4 + ["Namespaced", "Cluster"]),
-            }
-            for _ in range(random.choice(counts))
-        ]
+    assert denied_by == []
 
-    namespace, policies = plane.namespace({"policies": "on"}), {}
+
+def test_pod_security_denies_a_violation_by_level_and_version(plane, tenants_by_standard):
+    denials = PredictedDenials(POD_SECURITY)
+    for (level, minor), tenant in tenants_by_standard.items():
+        for variant in pod_security_violations(tenant):
+            applies_to_level = variant.breach.level in {"baseline", level}
+            denied = applies_to_level and variant.breach.is_forbidden(level, minor)
+            denials.add(variant.wrong, denied=denied, description=f"{variant}, {level} v1.{minor}")
+
+    denials.assert_match(plane, "Pod Security")
+
+
+# ValidatingAdmissionPolicy
+
+
+def random_resource_rules(random, *, counts):
+    """Returns as many rules as one of ``counts`` says. A repeated choice is more likely."""
+    resources = [["*"], ["*/*"], ["pods", "deployments"], ["deployments/*"], ["*/status"]]
+    return [
+        {
+            "apiGroups": random.choice([["*"], ["", "apps"], ["apps"]]),
+            "apiVersions": random.choice([["*"], ["v1"]]),
+            "operations": random.choice([["*"], ["CREATE"], ["UPDATE"], ["CREATE", "UPDATE"]]),
+            "resources": random.choice(resources),
+            "resourceNames": random.choice([[]] * 7 + [["other"]]),
+            "scope": random.choice(["*"] * 4 + ["Namespaced", "Cluster"]),
+        }
+        for _ in range(random.choice(counts))
+    ]
+
+
+def random_policy(random, name):
+    """Denies each request that it matches, but only for objects that have its name as a label."""
+    constraints = {
+        "resourceRules": random_resource_rules(random, counts=[1, 2, 3]),
+        "excludeResourceRules": random_resource_rules(random, counts=[0, 0, 1]),
+        "objectSelector": {"matchLabels": {"policy": name}},
+    }
+    spec = {"matchConstraints": constraints, "validations": [{"expression": "false"}]}
+    return manifest("ValidatingAdmissionPolicy", name, **spec)
+
+
+def random_binding(random, name):
+    match = {
+        "resourceRules": random_resource_rules(random, counts=[0, 0, 2]),
+        "excludeResourceRules": random_resource_rules(random, counts=[0, 0, 0, 1]),
+        "namespaceSelector": {"matchLabels": {"policies": random.choice(["on"] * 7 + ["off"])}},
+    }
+    spec = {"policyName": name, "validationActions": ["Deny"], "matchResources": match}
+    return manifest("ValidatingAdmissionPolicyBinding", name, **spec)
+
+
+@pytest.fixture
+def policies(plane, random):
+    """Pairs of a policy and its binding, by name."""
+    names = [f"p{number}" for number in range(60)]
+    pairs = {name: [random_policy(random, name), random_binding(random, name)] for name in names}
+    plane.create(obj for pair in pairs.values() for obj in pair)
+
+    yield pairs
+
+    # Otherwise, the API server would match each request of the later tests against them.
+    bindings = plane.resource("ValidatingAdmissionPolicyBinding")
+    plane.cluster.client.request("DELETE", bindings.kind.path(""))
+
+
+def policy_denies(plane, policy_name, operation, obj):
+    labels = {"policy": policy_name}
+    if operation == "UPDATE":
+        return plane.denies(POLICY, obj, patch={"metadata": {"labels": labels}})
+
+    metadata = {"name": "new", "namespace": obj["metadata"]["namespace"], "labels": labels}
+    return plane.denies(POLICY, obj | {"metadata": metadata})
+
+
+def test_a_policy_denies_the_operations_that_it_and_its_binding_match(plane, policies):
+    """TEN-POL-007 depends on this prediction."""
+    namespace = plane.namespace({"policies": "on"})
     deployment = workload("Deployment", "app", namespace, paused=True)
     objects = {("apps", "deployments"): deployment, ("", "pods"): pod_of(deployment)}
     plane.create(objects.values())
-    for name in (f"p{n}" for n in range(60)):
-        constraints = {"resourceRules": rules(1, 2, 3), "excludeResourceRules": rules(0, 0, 1)}
-        selector = {"objectSelector": {"matchLabels": {"policy": name}}}
-        within = {
-            "resourceRules": rules(0, 0, 2),
-            "excludeResourceRules": rules(0, 0, 0, 1),
-            "namespaceSelector": {"matchLabels": {"policies": random.choice(["on"] * 7 + ["off"])}},
-        }
-        kind = "ValidatingAdmissionPolicy"
-        policies[name] = [
-            manifest(
-                kind,
-                name,
-                matchConstraints=constraints | selector,
-                validations=[{"expression": "false"}],
-            ),
-            manifest(
-                f"{kind}Binding",
-                name,
-                policyName=name,
-                validationActions=["Deny"],
-                matchResources=within,
-            ),
-        ]
-    plane.create(obj for pair in policies.values() for obj in pair)
-    cases = [
-        *product(admission_rules.read(plane.cluster, namespace), objects, ("CREATE", "UPDATE"))
-    ]
 
-    def denies(case: tuple[admission_rules.AdmissionRule, tuple[str, str], str]) -> bool:
-        rule, resource, operation = case
-        metadata = {"labels": {"policy": rule.obj["metadata"]["name"]}}
-        if operation == "UPDATE":
-            return plane.denies(POLICY, objects[resource], {"metadata": metadata})
-        return plane.denies(
-            POLICY,
-            objects[resource] | {"metadata": {"name": "new", "namespace": namespace, **metadata}},
-        )
+    rules = admission_rules.read(plane.cluster, namespace)
 
-    ours = [
-        not rule.elsewhere and verb in rule.operations(*resource) for rule, resource, verb in cases
-    ]
-    described = [
-        (verb, resource, policies[rule.obj["metadata"]["name"]]) for rule, resource, verb in cases
-    ]
-    try:
-        plane.compare(
-            "admission policies: operations", described, ours, lambda: each(denies, cases)
-        )
-    finally:  # each later request would be matched against them
-        plane.cluster.client.request(
-            "DELETE", plane.resource("ValidatingAdmissionPolicyBinding").kind.path("")
-        )
+    cases = []
+    predicted = []
+    requests = []
+    for rule, resource, operation in product(rules, objects, ["CREATE", "UPDATE"]):
+        name = rule.obj["metadata"]["name"]
+        cases.append((operation, resource, policies[name]))
+        predicted.append(not rule.elsewhere and operation in rule.operations(*resource))
+        requests.append((name, operation, objects[resource]))
+
+    def observe():
+        return each(lambda request: policy_denies(plane, *request), requests)
+
+    plane.compare("admission policies: operations", cases, predicted, observe)
 
 
-def test_a_list_that_expires(plane: ControlPlane, monkeypatch: pytest.MonkeyPatch) -> None:
-    """When etcd is compacted between two pages, the list has each object of the newer state once."""
-    namespace, templates = plane.namespace(), plane.resource("PodTemplate")
+# Pagination
+
+
+def test_a_list_starts_again_when_its_continue_token_expires(plane, monkeypatch):
+    namespace = plane.namespace()
+    # This control plane has no watch cache for PodTemplates, so each page comes from etcd.
+    templates = plane.resource("PodTemplate")
     template = {"template": {"spec": {"containers": [CONTAINER]}}}
     plane.create(manifest("PodTemplate", name, namespace) | template for name in "abcde")
-    request = templates.client.request
+    send = templates.client.request
 
-    def delayed(method: str, path: str, **options: Any) -> Any:
-        if (options.get("query") or {}).get("continue"):
+    def compact_between_pages(method, path, **options):
+        query = options.get("query") or {}
+        if query.get("continue"):
             templates.delete("a", namespace)
             plane.cluster.etcd.compact(0, plane.cluster.etcd.revision(0))
-        return request(method, path, **options)
+        return send(method, path, **options)
 
     monkeypatch.setattr(f"{type(templates).__module__}.PAGE", 2)
-    monkeypatch.setattr(templates.client, "request", delayed)
-    assert [obj["metadata"]["name"] for obj in templates.list(namespace)] == [*"bcde"]
+    monkeypatch.setattr(templates.client, "request", compact_between_pages)
+
+    listed = templates.list(namespace)
+
+    assert [obj["metadata"]["name"] for obj in listed] == ["b", "c", "d", "e"]
