@@ -169,7 +169,7 @@ def check_volumes(volume: Object) -> list[Problem]:
     """A sharded volume needs two parity chunks instead of three replicas. An unknown health fails
     only for a volume that is attached.
     """
-    return combine(_VOLUMES.wrong(volume), _VOLUMES.remedy)
+    return combine(_VOLUMES.problems(volume), _VOLUMES.remedy)
 
 
 CHECKS = [check_volumes, recurring_jobs.judge_volumes, placement.check_placement]

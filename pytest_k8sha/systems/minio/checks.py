@@ -67,7 +67,7 @@ MINIO = (_TENANTS,)
 )
 def check_tenants(tenant: Object) -> list[Problem]:
     """Each pool needs four servers, and the health of the tenant must be `green`."""
-    return combine(_TENANTS.wrong(tenant), _TENANTS.remedy)
+    return combine(_TENANTS.problems(tenant), _TENANTS.remedy)
 
 
 CHECKS = [check_tenants, check_server_loss]

@@ -42,7 +42,7 @@ class StorageHealthRule:
     """A rule for the custom resources in which a storage system reports its health.
 
     Return it from the hook ``pytest_k8sha_storage_systems``. AVL-STO-004 then fails each object of
-    the kind for which ``wrong`` yields a problem::
+    the kind for which ``problems`` yields a problem::
 
         def offline(pool):
             state = pool.get("status", {}).get("pool_status")
@@ -55,7 +55,7 @@ class StorageHealthRule:
             remedy = "check the pool's node"
             return [StorageHealthRule("openebs.io/v1beta3", "DiskPool", rule, remedy, offline)]
 
-    ``applies`` returns the reason to skip an object, or an empty string. ``fix`` is as for
+    ``skip_reason`` returns the reason to skip an object, or an empty string. ``fix`` is as for
     `resource_check`.
     """
 
@@ -63,8 +63,8 @@ class StorageHealthRule:
     kind: str
     rule: str
     remedy: str
-    wrong: Callable[[Object], Iterator[str]]
-    applies: Callable[[Object], str] = lambda _: ""
+    problems: Callable[[Object], Iterator[str]]
+    skip_reason: Callable[[Object], str] = lambda _: ""
     fix: FixBuilder | None = None
 
 
@@ -90,11 +90,11 @@ def judge_all(judge: Judge, cluster: Cluster, systems: Sequence[StorageHealthRul
 
 def _finding_for(cluster: Cluster, system: StorageHealthRule, resource: Object) -> Finding:
     """Applies the rule of a storage system to one object. All its problems share one finding."""
-    skip_reason = system.applies(resource)
+    skip_reason = system.skip_reason(resource)
     if skip_reason:
         return Finding.skipped(resource, skip_reason)
 
-    problems = combine(system.wrong(resource), system.remedy)
+    problems = combine(system.problems(resource), system.remedy)
     if problems:
         [problem] = problems
         build_fix = partial(system.fix, cluster) if system.fix else None
