@@ -3,7 +3,7 @@
 NAMES = {
     "core.kubernetes.timestamps": {"hours": "core.durations:format_hours"},
     "core.model": {"Finding": "core.finding:Finding"},
-    "core.plan_file": {"mistakes_of": "core.yaml_io.models:errors_of"},
+    "core.plan_file": {"Part": "PlanModel", "mistakes_of": "core.yaml_io.models:errors_of"},
     "core.runtime.processes": {"go_first": "raise_priority", "naming": "processes_by_path"},
     "core.safety.secret_masks": {"Obj": "core.kubernetes.objects:Object"},
     "core.yaml_io": {"dumped": "dump_round_trip"},
@@ -52,6 +52,7 @@ NAMES = {
         "OVER": "DEFAULT_WINDOW",
     },
     "faults.chaos.effects.before_after": {
+        "Answer": "AttemptResult",
         "Object": "core.kubernetes.objects:Object",
         "ASKED": "BASELINE_ATTEMPTS",
         "NORMAL": "BASELINE_TIMEOUT",
@@ -105,7 +106,7 @@ NAMES = {
     "faults.chaos.spec": {"order": "experiment_spec"},
     "faults.chaos.terms": {"strange": "unknown_annotations"},
     "rules.mutants": {
-        "Step": "core.kubernetes.patches:Step",
+        "Step": "core.kubernetes.patches:PatchOperation",
         "merge": "core.kubernetes.patches:merge",
         "take": "core.kubernetes.patches:apply_step",
     },
@@ -190,7 +191,7 @@ NAMES = {
         "Field": "core.yaml_io.documents:Field",
         "Model": "core.yaml_io.models:Model",
     },
-    "disaster_recovery.continuity.drill_record": {"Finding": "DrillFinding"},
+    "disaster_recovery.continuity.drill_record": {"Step": "StepEntry", "Finding": "DrillFinding"},
     "disaster_recovery.databases.base": {"Divided": "SplitBrain"},
     "disaster_recovery.databases.concurrent_writes": {
         "Asked": "MemberWrites",
@@ -199,18 +200,25 @@ NAMES = {
     },
     "disaster_recovery.databases.operators": {"plugs": "registered"},
     "drills.outage_causes.workload_causes": {"NAMES": "core.text:LISTED"},
+    "drills.spec": {"Step": "DrillStep"},
     "drills.step_kinds.actions": {"manual": "drills.step_kinds.questions:ask"},
+    "drills.checkpoint": {"Answer": "ManualAnswer"},
     "drills.context": {"Outcome": "StepOutcome"},
     "drills.monitor": {"Measurement": "ObjectiveResult"},
     "disaster_recovery.failover.mechanisms.factory": {
         "credentials": "systems.haproxy.failover_mechanisms:credentials"
     },
     "disaster_recovery.failover.scenarios.ledger_detection": {"PATIENCE": "STARTUP_TIMEOUT"},
-    "disaster_recovery.failover.scenarios.cluster_faults": {"Losing": "ClusterLossExperiment"},
+    "disaster_recovery.failover.scenarios.cluster_faults": {
+        "SiteOrder": "TitledExperimentSpec",
+        "Part": "ClusterPart",
+        "Losing": "ClusterLossExperiment",
+    },
     "disaster_recovery.failover.scenarios.environment": {
         "Return": "Failback",
         "Stage": "DrillEnvironment",
     },
+    "disaster_recovery.failover.plan": {"Member": "FailoverMember"},
     "disaster_recovery.failover.scenarios.alert_watch": {
         "Alarm": "systems.alertmanager.alert_watch:AlertWatch",
         "AlertWatch": "systems.alertmanager.alert_watch:AlertWatch",
@@ -251,6 +259,7 @@ NAMES = {
     "clusters.kube.client": {
         "LONGEST_MESSAGE": "clusters.kube.transport.responses:LONGEST_MESSAGE"
     },
+    "clusters.kube.etcd": {"Member": "EtcdMember"},
     "clusters.kube.etcd_space": {"empty": "compact_and_defragment", "raised": "nospace_alarms"},
     "clusters.kube.resources": {"Object": "core.kubernetes.objects:Object"},
     "clusters.kube.streaming.exec_session": {"Ended": "CommandEnded", "Talk": "ExecSession"},
@@ -284,6 +293,7 @@ NAMES = {
         "owner_of": "core.kubernetes.owners:owner_of",
         "controller": "core.kubernetes.owners:controller",
     },
+    "core.kubernetes.patches": {"Step": "PatchOperation"},
     "core.kubernetes.pod_resources": {"containers": "core.kubernetes.containers:all_containers"},
     "core.kubernetes.quantity": {"spell": "format_quantity"},
     "rules.lint.sources.files": {
@@ -327,6 +337,7 @@ NAMES = {
         "JITTER": "_compat.constants:JITTER",
     },
     "systems.helm.charts": {"Manifest": "core.kubernetes.objects:Object"},
+    "systems.helm.upgrades.steps": {"Step": "ReleaseStep"},
     "systems.istio.mesh_objects": {
         "NO_FAILOVER": "systems.istio.destinations:NO_FAILOVER",
         "TEST_TRAFFIC": "systems.istio.routes:TEST_TRAFFIC",
@@ -373,8 +384,10 @@ NAMES = {
     },
     "rules.lint.engine.structure": {"said": "describe_value"},
     "rules.lint.engine.text_edits": {"to_schedule": "systems.chaos_mesh.lint.legacy:to_schedule"},
+    "reports.fixes.fix_plan": {"Step": "FixStep"},
     "reports.labels": {"seconds": "core.durations:format_duration"},
     "reports.nightly.installation": {"Object": "core.kubernetes.objects:Object"},
+    "reports.nightly.outcome": {"Outcome": "NightOutcome"},
     "reports.nightly.store": {"BucketStore": "systems.s3.record_stores:BucketStore"},
     "plugin.parallel.cluster_locks": {"Turns": "ClusterLocks"},
     "plugin.output.logs": {"ALL": "MAX_CLUSTER_BYTES", "EACH": "MAX_LOG_BYTES"},
@@ -403,6 +416,7 @@ NAMES = {
         "Names": "DnsClient",
         "Web": "HttpClient",
     },
+    "faults.probes.clients.tls_handshake": {"Answer": "HandshakeResult"},
     "faults.probes.cluster_health.control_plane": {
         "FRESH": "MAX_LEASE_AGE",
         "LISTED": "LISTING_TIMEOUT",
@@ -424,7 +438,7 @@ NAMES = {
         "Way": "AgentTunnel",
     },
     "faults.probes.clients.pod_requests": {
-        "Dialled": "PodRequest",
+        "Dialled": "AgnhostRequest",
         "Question": "DnsRequest",
         "Relayed": "RelayedHttpRequest",
         "Page": "HttpRequest",
@@ -443,6 +457,7 @@ NAMES = {
         "LAST": "FINAL_POLL_TIMEOUT",
         "PodSeen": "PodState",
     },
+    "faults.probes.sample": {"Answer": "ProbeResponse", "Outcome": "RequestOutcome"},
     "faults.probes.sender": {"asker": "client_for", "Asker": "ProbeClient"},
     "faults.probes.thresholds": {"young": "check_age"},
     "faults.probes.traffic": {
@@ -478,24 +493,31 @@ NAMES = {
         "UNITS": "core.kubernetes.go_durations:UNITS",
     },
     "clusters.kube.streaming.execute": {"Executed": "ExecResult"},
+    "clusters.kube.transport.responses": {"Answer": "ApiResponse"},
     "clusters.methods.resilience_verbs": {"Users": "TrafficStats"},
     "clusters.providers.local.control": {
         "LocalFaults": "clusters.providers.local.faults:LocalFaults"
     },
     "clusters.providers.local.layout": {
+        "Member": "ControlPlaneMember",
         "short": "core.files:socket_address",
         "socket_address": "core.files:socket_address",
     },
     "clusters.providers.local.links": {"Ends": "MemberPorts", "Way": "LinkDirection"},
     "clusters.providers.local.programs": {"Found": "InstalledProgram"},
     "reports.ownership.owners": {"NAME": "reports.legacy_findings:NAME"},
+    "reports.problems.classification": {"Member": "ClassifiedFinding"},
     "reports.problems.grouping": {"todo_list": "reports.problems.ranking:todo_list"},
     "reports.problems.objects": {
         name: f"_compat.problem_objects:{name}"
         for name in ("autoscaler_of", "binding_of", "namespace_in", "object_of", "user_of")
     },
+    "reports.sections.todo_view": {"Part": "ProblemParagraph"},
+    "reports.whatif.answer": {"Answer": "WhatIfAnswer"},
     "reports.whatif.rows": {"objects_in": "reports.legacy_findings:objects_in"},
     "reports.fault_table.evidence": {"moment": "reports.fields:moment"},
+    "reports.screen": {"Part": "ScreenSection"},
+    "reports.sections.fleet": {"Member": "FleetRow"},
     "reports.sections.timeline": {"Demand": "Clause", "LONGEST": "reports.fields:LONGEST"},
     "suites.availability.control_plane.admission": {
         "ASSIGNED": "CLUSTER_ASSIGNED_FIELDS",
@@ -666,6 +688,7 @@ NAMES = {
         "Object": "core.kubernetes.objects:Object",
         "DEFAULT": "core.kubernetes.default_classes:DEFAULT_STORAGE_CLASS",
     },
+    "suites.availability.usage.checks": {"Part": "LimitKind"},
     "suites.failover.endpoints": {"Visit": "EndpointReplies", "visit": "query_endpoints"},
     "suites.failover.fleet": {
         **{
@@ -683,6 +706,7 @@ NAMES = {
         "stayed": "suites.failover.switchover:unhealthy_target_refused",
         "unhealthy_target_refused": "suites.failover.switchover:unhealthy_target_refused",
     },
+    "suites.failover.service_reachability": {"Answer": "ServiceReachability"},
     "suites.restore.backup_cronjobs": {
         "ended": "core.kubernetes.conditions:finished_condition",
         "Object": "core.kubernetes.objects:Object",
@@ -766,6 +790,7 @@ NAMES = {
     "suites.tenancy.pod_isolation.images": {"got": "image_state"},
     "suites.tenancy.pod_isolation.kubelet": {"DIAL": "CONNECT_TIMEOUT"},
     "suites.tenancy.provisioning.lifecycle": {
+        "Part": "NamespaceRequirement",
         "BEGUN": "DELETION_START_TIMEOUT",
         "GOING": "GARBAGE_COLLECTION_TIMEOUT",
         "STUCK": "STUCK_AFTER",
@@ -882,7 +907,10 @@ NAMES = {
         "every": "meters_of",
         "named": "custom_meter",
     },
-    "systems.chaos_mesh.embedded_experiments": {"begun": "started_object"},
+    "systems.chaos_mesh.embedded_experiments": {
+        "Part": "EmbeddedExperiment",
+        "begun": "started_object",
+    },
     "systems.chaos_mesh.engine": {
         "Object": "core.kubernetes.objects:Object",
         "way": "systems.chaos_mesh.forced_recovery:undo_entry",
@@ -923,6 +951,7 @@ NAMES = {
         "Rung": "RecoveryStep",
         "Steps": "RecoverySteps",
     },
+    "systems.cilium.cluster_mesh": {"Member": "ClusterMeshMember"},
     "systems.cloudnativepg.checks": {"UNSCHEDULED": "MAX_UNSCHEDULED_AGE"},
     "systems.csi_snapshots.trial_restore": {
         "Object": "core.kubernetes.objects:Object",
@@ -952,6 +981,7 @@ NAMES = {
         "SAVING": "BACKUP_TASKS",
     },
     "systems.mcs_api.checks": {
+        "Member": "ClusterSetMember",
         "Object": "core.kubernetes.objects:Object",
         "Look": "FleetServices",
         "PATIENCE": "READ_TIMEOUT",
@@ -1063,14 +1093,18 @@ NAMES = {
         "RANCHER_SYSTEM": "systems.rancher.namespace_managers:SYSTEM_ANNOTATION",
         "TREE": "systems.hnc.namespace_managers:DEPTH_SUFFIX",
     },
+    "rules.tenancy.network.addon_reachability": {"Answer": "ConditionResult"},
     "rules.tenancy.network.admin": {
         "deciding_rule": "_compat.network_policies:deciding_rule",
         "default_action": "rules.tenancy.network.evaluate:default_action",
         "evaluate": "_compat.network_policies:evaluate",
         "side": "_compat.network_policies:side",
     },
+    "suites.tenancy.guest_clusters.pods": {"Outcome": "GuestPodOutcome"},
     "suites.tenancy.network_isolation.cases": {"Field": "PolicyTestBed"},
+    "rules.tenancy.network.probing.changes": {"Step": "TimedChange"},
     "rules.tenancy.network.probing.connectivity_matrix": {
+        "Outcome": "ConnectionOutcome",
         "Seen": "ProbeResult",
         "owing": "enforcing_nodes",
     },
@@ -1122,6 +1156,7 @@ NAMES = {
         "unlift": "remove_allow_all",
         "ways_of": "pod_connections",
     },
+    "rules.tenancy.network.steps": {"Step": "OrderedRule"},
     "rules.tenancy.network.tenant_connections": {
         "HASH": "core.kubernetes.owners:TEMPLATE_HASH",
         "controller_name": "core.kubernetes.owners:controller_name",

@@ -75,7 +75,7 @@ def parse_date(value: Any) -> Any:
 Date = Annotated[date, BeforeValidator(parse_date)]
 
 
-class Part(BaseModel):
+class PlanModel(BaseModel):
     """A part of the plan. ``extra`` keys are validation errors."""
 
     model_config = ConfigDict(extra="forbid", frozen=True, populate_by_name=True)

@@ -28,7 +28,7 @@ class Question(BaseModel):
     expect: str = ""
 
 
-class Answer(BaseModel):
+class ManualAnswer(BaseModel):
     """The answer to a `Question`."""
 
     text: str
@@ -150,14 +150,16 @@ class Checkpoint(BaseModel):
             finding.model_copy(update={"text": mask_prose(finding.text, question.text)})
             for finding in findings
         ]
-        answer = Answer(text=text, name=question.person or name.strip(), findings=masked_findings)
+        answer = ManualAnswer(
+            text=text, name=question.person or name.strip(), findings=masked_findings
+        )
         files.write(self.folder / f"{question.step}.answer", answer.model_dump_json())
 
-    def answer_to(self, question: Question) -> Answer | None:
+    def answer_to(self, question: Question) -> ManualAnswer | None:
         path = self.folder / f"{question.step}.answer"
         if not path.exists():
             return None
-        return Answer.model_validate_json(path.read_bytes())
+        return ManualAnswer.model_validate_json(path.read_bytes())
 
 
 def _root() -> Path:

@@ -24,7 +24,7 @@ from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
 from pytest_k8sha.faults.probes.data_loss.stores import ConfigMapStore, HttpStore
 from pytest_k8sha.faults.probes.measurement import Measurement
 from pytest_k8sha.faults.probes.polling import Poller
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.faults.probes.target import Target
 
 if TYPE_CHECKING:
@@ -58,14 +58,16 @@ class ReadinessPoller(Poller):
     def look(self) -> float:
         """Records one sample, and returns the seconds until the next."""
         sent = clock.now()
-        outcome = Outcome.MISSED
+        outcome = RequestOutcome.MISSED
         instance = ""
         for name, cluster in self._environment.clusters.items():
             if self._probe.cluster in {"", name} and not instance:
                 # An API that does not answer says nothing about the pods.
                 with suppress(K8shaError):
                     outcome, instance = (
-                        (Outcome.OK, name) if self._is_ready(cluster) else (Outcome.ERROR, "")
+                        (RequestOutcome.OK, name)
+                        if self._is_ready(cluster)
+                        else (RequestOutcome.ERROR, "")
                     )
 
         self.samples.append(

@@ -16,7 +16,7 @@ from pytest_k8sha.disaster_recovery.continuity.drill_record import (
     End,
     Objective,
     Status,
-    Step,
+    StepEntry,
 )
 from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillFinding as Finding
 
@@ -183,7 +183,7 @@ def with_diagnosis(end: End, diagnosis: Diagnosis) -> End:
     return end.model_copy(update={"diagnosis": diagnosis, "findings": tuple(findings)})
 
 
-def _affects_verdict(step: Step) -> bool:
+def _affects_verdict(step: StepEntry) -> bool:
     if step.phase == "rollback" or step.kind == "notify":
         return False
     return not (step.kind == "standby" and step.verdict is Verdict.NOT_EVALUATED)
@@ -201,7 +201,7 @@ def _objective_findings(result: DrillResult, *, finished: bool) -> Iterator[Find
             )
 
 
-def _step_finding(result: DrillResult, step: Step, severity: _Severity) -> Finding:
+def _step_finding(result: DrillResult, step: StepEntry, severity: _Severity) -> Finding:
     text = f"step {step.id} ({step.name}): {step.summary}"
     return _finding(result, step.name, f"Pass the step '{step.name}'", text, severity)
 

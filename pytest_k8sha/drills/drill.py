@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha import __version__
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.disaster_recovery.continuity import drill_record
-from pytest_k8sha.drills.spec import DrillSpec, Location, SiteLoss, Step, step_id, walk
+from pytest_k8sha.drills.spec import DrillSpec, DrillStep, Location, SiteLoss, step_id, walk
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.spec import ClusterSpec
@@ -69,9 +69,11 @@ class Drill:
         )
 
     @property
-    def standby_step(self) -> drill_record.Step | None:
+    def standby_step(self) -> drill_record.StepEntry | None:
         """The step that a failover drill adds before the first of ``steps``."""
-        step = drill_record.Step(id="standby", name="Observe the standby class", kind="standby")
+        step = drill_record.StepEntry(
+            id="standby", name="Observe the standby class", kind="standby"
+        )
         if (self.fails_over or self.spec.standby) and self.spec.standby != "excluded":
             return step
         return None
@@ -86,9 +88,9 @@ class Drill:
         default = "observe" if order.provider == "context" else "disrupt"
         return min(self.impact, Impact.parse(order.ceiling or default))
 
-    def planned_step(self, location: Location, step: Step) -> drill_record.Step:
+    def planned_step(self, location: Location, step: DrillStep) -> drill_record.StepEntry:
         """Returns the entry of a step for the record, without a result."""
-        return drill_record.Step(
+        return drill_record.StepEntry(
             id=step_id(location),
             name=step.name,
             kind=step.kind,
@@ -98,7 +100,7 @@ class Drill:
             question=step.manual.question if step.manual else "",
         )
 
-    def planned_steps(self) -> list[tuple[Location, Step]]:
+    def planned_steps(self) -> list[tuple[Location, DrillStep]]:
         """Returns the steps of a drill that passes, in order."""
         steps = [
             (location, step) for location, step in walk(self.spec) if "rollback" not in location
@@ -178,7 +180,7 @@ class Drill:
             bia_limit=self.bia_limits.get(name),
         )
 
-    def hold(self, location: Location, step: Step) -> float:
+    def hold(self, location: Location, step: DrillStep) -> float:
         """Returns the minimum duration of a step's fault."""
         order = self.experiments.get(location)
         if order:
@@ -189,7 +191,7 @@ class Drill:
         """Estimates the duration in seconds from the targets, waits and holds of the steps, or from their timeouts.
         Excludes cluster creation."""
 
-        def seconds(location: Location, step: Step) -> float:
+        def seconds(location: Location, step: DrillStep) -> float:
             nested = [
                 seconds((*location, "during", index), child)
                 for index, child in enumerate(step.during)

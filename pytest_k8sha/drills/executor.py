@@ -14,7 +14,7 @@ from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.drills import standby
 from pytest_k8sha.drills.context import Context, StepOutcome
-from pytest_k8sha.drills.spec import Location, Step, step_id, walk
+from pytest_k8sha.drills.spec import DrillStep, Location, step_id, walk
 from pytest_k8sha.drills.step_kinds import actions, faults, questions, workflows
 from pytest_k8sha.drills.step_kinds.backups import Backups
 from pytest_k8sha.drills.step_kinds.verify import verify
@@ -22,7 +22,7 @@ from pytest_k8sha.faults.chaos.experiment import Aborted
 from pytest_k8sha.rules.judge import Judge
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.continuity.drill_record import Step as RecordedStep
+    from pytest_k8sha.disaster_recovery.continuity.drill_record import StepEntry
 
 
 class Executor:
@@ -34,7 +34,7 @@ class Executor:
         self._backups = Backups(context)
         self._lock = threading.Lock()
 
-    def sequence(self, location: Location, steps: list[Step]) -> bool:
+    def sequence(self, location: Location, steps: list[DrillStep]) -> bool:
         """Runs the steps until one does not pass; returns whether all did."""
         return all(self._step((*location, index), step) for index, step in enumerate(steps))
 
@@ -64,7 +64,7 @@ class Executor:
             self._record(entry, partial(standby.observe, self._context))
 
     def _record(
-        self, entry: RecordedStep, action: Callable[[], StepOutcome]
+        self, entry: StepEntry, action: Callable[[], StepOutcome]
     ) -> tuple[StepOutcome, float]:
         """Runs an action, and records its start and its end. Returns its outcome and its duration."""
         recorder = self._context.recorder
@@ -89,7 +89,7 @@ class Executor:
         )
         return outcome, duration
 
-    def _step(self, location: Location, step: Step) -> bool:
+    def _step(self, location: Location, step: DrillStep) -> bool:
         """Runs and records one step. Returns whether the drill may continue."""
         context = self._context
         recorder = self._context.recorder
@@ -124,7 +124,7 @@ class Executor:
         context.stop_reason = context.stop_reason or f"step {entry.id} did not pass"
         return False
 
-    def _perform(self, location: Location, step: Step) -> StepOutcome:
+    def _perform(self, location: Location, step: DrillStep) -> StepOutcome:
         context = self._context
         context.check()
         # Saved before the step starts, so that a drill that is killed during it is rolled back too.
@@ -143,7 +143,7 @@ class Executor:
             )
         return self._action(location, step)
 
-    def _action(self, location: Location, step: Step) -> StepOutcome:
+    def _action(self, location: Location, step: DrillStep) -> StepOutcome:
         context = self._context
         if step.parallel:
             return self._parallel(location, step.parallel)
@@ -169,7 +169,7 @@ class Executor:
             return actions.notify(context, step, step.notify, step_id(location))
         return actions.wait(context, step)
 
-    def _parallel(self, location: Location, steps: list[Step]) -> StepOutcome:
+    def _parallel(self, location: Location, steps: list[DrillStep]) -> StepOutcome:
         with ThreadPoolExecutor(len(steps)) as pool:
             try:
                 passed = sum(

@@ -21,7 +21,7 @@ from pytest_k8sha.disaster_recovery.backup import plan as restore_plan
 from pytest_k8sha.disaster_recovery.failover import plan as failover_plan
 from pytest_k8sha.drills import digests
 from pytest_k8sha.drills.digests import CREDENTIALS
-from pytest_k8sha.drills.spec import Step, walk
+from pytest_k8sha.drills.spec import DrillStep, walk
 from pytest_k8sha.rules.lint.sources import unrendered
 
 if TYPE_CHECKING:
@@ -175,7 +175,7 @@ def _of_failover_plan(path: Path) -> _Files:
         yield from _of_command(action, path.parent)
 
 
-def _of_step(step: Step, folder: Path) -> _Files:
+def _of_step(step: DrillStep, folder: Path) -> _Files:
     if step.apply:
         yield from _of_manifests(folder / step.apply)
     if isinstance(step.experiment, Path):

@@ -14,7 +14,7 @@ from pytest_k8sha.faults.chaos.abort import Abort
 from pytest_k8sha.faults.probes.interval import Interval, worst
 from pytest_k8sha.faults.probes.objective import Clause, Objective
 from pytest_k8sha.faults.probes.outage import STEADY_COUNT, STEADY_SECONDS, Fault, Outage, span
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.clients import Source, Writes
@@ -223,7 +223,7 @@ class Monitor:
 
 def _failed(sample: Sample) -> bool:
     """Whether the service failed a request. A missed request says nothing about the service."""
-    return sample.outcome not in {Outcome.OK, Outcome.MISSED}
+    return sample.outcome not in {RequestOutcome.OK, RequestOutcome.MISSED}
 
 
 def _streak(samples: list[Sample], since: float = 0.0) -> float:

@@ -18,7 +18,7 @@ from pydantic import (
     field_validator,
 )
 
-from pytest_k8sha.core.plan_file import Date, Part, plain_text
+from pytest_k8sha.core.plan_file import Date, PlanModel, plain_text
 from pytest_k8sha.faults.chaos.spec import Seconds, Spec
 from pytest_k8sha.faults.probes.steady_query import SteadyQuery
 
@@ -98,7 +98,7 @@ Limit = Annotated[
 ]
 
 
-class _Part(Part):
+class _Part(PlanModel):
     model_config = ConfigDict(coerce_numbers_to_str=True)
 
 
@@ -297,7 +297,7 @@ class Manual(_Part):
     )
 
 
-class Step(_Part):
+class DrillStep(_Part):
     """One action, or several in parallel."""
 
     name: Text
@@ -335,13 +335,13 @@ class Step(_Part):
     )
     manual: Manual | None = None
     notify: Text | None = Field(default=None, description="a message to the drill's receivers")
-    parallel: list[Step] | None = Field(
+    parallel: list[DrillStep] | None = Field(
         default=None, min_length=1, description="steps that run at the same time"
     )
-    during: list[Step] = Field(
+    during: list[DrillStep] = Field(
         default=[], description="steps that run while the experiment's fault is active"
     )
-    rollback: list[Step] = Field(
+    rollback: list[DrillStep] = Field(
         default=[], description="steps that undo this one when the drill does not pass"
     )
 
@@ -410,11 +410,11 @@ class DrillSpec(_Part):
     abort: Texts = Field(
         default=[], description="conditions such as 'downtime > 2m' or 'error_rate > 50% over 30s'"
     )
-    setup: list[Step] = Field(default=[], description="steps before the measurement starts")
-    steady_state: list[Step] = Field(
+    setup: list[DrillStep] = Field(default=[], description="steps before the measurement starts")
+    steady_state: list[DrillStep] = Field(
         default=[], description="steps that must pass before and after `steps`"
     )
-    steps: list[Step] = Field(min_length=1)
+    steps: list[DrillStep] = Field(min_length=1)
     notify: Texts = Field(default=[], description="receivers, each as env:VARIABLE or file:PATH")
     improvements: Path | None = Field(
         default=None, description="the file in which findings are opened as improvements"
@@ -437,7 +437,9 @@ class DrillSpec(_Part):
         return all(step.manual and not step.rollback for step in self.steps)
 
 
-def walk(parent: DrillSpec | Step, location: Location = ()) -> Iterator[tuple[Location, Step]]:
+def walk(
+    parent: DrillSpec | DrillStep, location: Location = ()
+) -> Iterator[tuple[Location, DrillStep]]:
     """Yields every step below ``parent`` with its location in the file, in start order."""
     for key in STEP_LISTS:
         for index, step in enumerate(getattr(parent, key, None) or ()):

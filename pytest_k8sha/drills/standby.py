@@ -16,7 +16,7 @@ from pytest_k8sha.drills.spec import Standby
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.disaster_recovery.failover.plan import Member
+    from pytest_k8sha.disaster_recovery.failover.plan import FailoverMember
 
 CLASSES = ("cold", "warm", "hot")
 _REQUEST_TIMEOUT = 5.0
@@ -90,7 +90,7 @@ def by_endpoints(counts: Mapping[str, tuple[int, int]], primary: str) -> Observa
     return Observation((weakest,), "; ".join(evidence))
 
 
-def _by_request(member: Member) -> Observation:
+def _by_request(member: FailoverMember) -> Observation:
     """Derives the possible classes of a standby from one request to its URL.
 
     A response shows that the service runs, but not its capacity. A running standby may refuse

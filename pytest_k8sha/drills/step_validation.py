@@ -15,7 +15,15 @@ from pytest_k8sha.core import renamed_tests
 from pytest_k8sha.core.errors import FileProblem, FileProblems, K8shaError, UsageError
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.drills.spec import Condition, Location, Restore, SiteLoss, Step, Workflow, step_id
+from pytest_k8sha.drills.spec import (
+    Condition,
+    DrillStep,
+    Location,
+    Restore,
+    SiteLoss,
+    Workflow,
+    step_id,
+)
 from pytest_k8sha.drills.step_kinds import workflow_engines
 from pytest_k8sha.faults.chaos.spec import ExperimentSpec, Metadata, Spec
 from pytest_k8sha.rules.catalogue import ID_PATTERN, SUITES
@@ -43,7 +51,7 @@ class StepValidation:
     problems: list[FileProblem]
     invalid: set[object]
     _plan: failover_plan.Plan | None = None
-    _snapshots: dict[str, Step] = field(default_factory=dict)
+    _snapshots: dict[str, DrillStep] = field(default_factory=dict)
     _namespaces: set[tuple[str, str]] = field(default_factory=set)
 
     @contextmanager
@@ -126,7 +134,7 @@ class StepValidation:
         ):
             raise UsageError("nothing measures the service", remedy="add `probe` or `ledger`")
 
-    def _step(self, location: Location, step: Step) -> None:
+    def _step(self, location: Location, step: DrillStep) -> None:
         """Validates one step: its place in the file, its cluster, its own fields and its impact."""
         if step.during and not step.experiment:
             self.report((*location, "during"), "only an experiment step can have `during`")
@@ -167,7 +175,7 @@ class StepValidation:
             if has_cluster and step.needs_cluster:
                 self._allow(step.cluster, impact)
 
-    def _action(self, location: Location, step: Step) -> Impact:
+    def _action(self, location: Location, step: DrillStep) -> Impact:
         """Validates the fields specific to the step's kind. Returns the step's impact on its cluster."""
         if step.experiment:
             self._experiment(location, step)
@@ -224,7 +232,7 @@ class StepValidation:
             return Impact.DISRUPT
         return Impact.OBSERVE
 
-    def _experiment(self, location: Location, step: Step) -> None:
+    def _experiment(self, location: Location, step: DrillStep) -> None:
         """Validates an experiment step, and stores its experiment in the drill. A site loss has
         none.
         """
@@ -270,7 +278,7 @@ class StepValidation:
         }:
             self._need_provider(step.cluster, f"the fault '{orders[0].title}'")
 
-    def _apply(self, location: Location, step: Step, path: Path) -> Impact:
+    def _apply(self, location: Location, step: DrillStep, path: Path) -> Impact:
         """Loads the manifests, and returns their impact: *exercise* only if all are in namespaces that the drill
         creates."""
         default = step.namespace or "default"
@@ -294,7 +302,7 @@ class StepValidation:
             return Impact.EXERCISE
         return Impact.DISRUPT
 
-    def _workflow(self, location: Location, step: Step, workflow: Workflow) -> None:
+    def _workflow(self, location: Location, step: DrillStep, workflow: Workflow) -> None:
         """Validates a workflow step. Stores the definition in the drill if it comes from a file."""
         exactly_one(workflow, "file", "template")
         self._need_requests()
@@ -307,7 +315,7 @@ class StepValidation:
             metadata["namespace"] = step.namespace or metadata.get("namespace") or "default"
             self.drill.manifests[location] = [definition]
 
-    def _restore(self, step: Step, restore: Restore) -> None:
+    def _restore(self, step: DrillStep, restore: Restore) -> None:
         """Validates that the backup exists, and that it fits the step's cluster and namespace."""
         exactly_one(restore, "snapshot", "etcd", "manifests")
         self._need_provider(step.cluster, "a restore")
@@ -333,7 +341,7 @@ class StepValidation:
                 "a snapshot of etcd restores every namespace", remedy="take a snapshot of manifests"
             )
 
-    def _verify(self, location: Location, step: Step, reference: str) -> None:
+    def _verify(self, location: Location, step: DrillStep, reference: str) -> None:
         """Validates one reference of a verify step: the id of a check, or a pytest node id."""
         if not ID_PATTERN.fullmatch(reference):
             # A node id, such as tests/test_shop.py::test_order[eu].

@@ -13,7 +13,7 @@ from pytest_k8sha.disaster_recovery.continuity import bia
 from pytest_k8sha.disaster_recovery.continuity.drill_record import same_person
 from pytest_k8sha.disaster_recovery.failover import plan as failover_plan
 from pytest_k8sha.drills import tabletop_validation
-from pytest_k8sha.drills.spec import KINDS, Condition, Standby, Step, walk
+from pytest_k8sha.drills.spec import KINDS, Condition, DrillStep, Standby, walk
 from pytest_k8sha.drills.step_validation import StepValidation, exactly_one
 from pytest_k8sha.faults.chaos.abort import Abort
 from pytest_k8sha.faults.probes.data_loss import ledger_stores
@@ -260,7 +260,9 @@ class Validation(StepValidation):
         if "recovery" in self.drill.objectives:
             raise UsageError("the recovery time of a drill is its RTO", remedy="use objectives.rto")
 
-    def _recovery_objective(self, name: str, promised: float | None, steps: list[Step]) -> None:
+    def _recovery_objective(
+        self, name: str, promised: float | None, steps: list[DrillStep]
+    ) -> None:
         """Stores the ``rto`` or the ``rpo``, and raises `UsageError` if the steps cannot measure
         it.
 
@@ -306,7 +308,7 @@ class Validation(StepValidation):
             )
 
 
-def _is_assertion(step: Step) -> bool:
+def _is_assertion(step: DrillStep) -> bool:
     """Whether a step tests something, so that it can fail the drill."""
     asserting_kinds = {"query", "verify", "manual", "command", "restore", "workflow"}
     return not asserting_kinds.isdisjoint(step.kinds) or isinstance(step.wait, (Condition, str))

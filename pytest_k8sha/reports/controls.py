@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Literal
 
 from pydantic import AnyUrl, Field
 
-from pytest_k8sha.core.plan_file import Part
+from pytest_k8sha.core.plan_file import PlanModel
 from pytest_k8sha.core.yaml_io import models
 
 if TYPE_CHECKING:
@@ -37,7 +37,7 @@ StepKind = Literal[
 ]
 
 
-class Control(Part):
+class Control(PlanModel):
     """A control that drills are evidence for."""
 
     id: str = Field(pattern=r"^[^\s:]+:\S+$", description="FRAMEWORK:CONTROL, such as SOC2:A1.3")
@@ -51,7 +51,7 @@ class Control(Part):
         return self.id.partition(":")[0]
 
 
-class ControlMapping(Part):
+class ControlMapping(PlanModel):
     """The file."""
 
     confirmed_by: str | None = Field(

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
         DrillResult,
         Event,
         Objective,
-        Step,
+        StepEntry,
     )
 
 MILESTONES = ("fault", "alarm", "decision", "service back", "data complete")
@@ -205,10 +205,10 @@ class DrillReport:
         limit = ROWS_BESIDE_CAUSES if self.explains_outage else OBJECTIVE_ROWS
         return _select(self.drill.objectives.values(), limit, lambda row: _urgency(row.verdict))
 
-    def _select_steps(self) -> list[Step]:
+    def _select_steps(self) -> list[StepEntry]:
         """Prefers failed and inconclusive steps, then late ones, then those of the main phase."""
 
-        def priority(step: Step) -> tuple[int, bool, bool]:
+        def priority(step: StepEntry) -> tuple[int, bool, bool]:
             return min(_urgency(step.verdict), 2), not self.late(step), step.phase != "steps"
 
         steps = [s for s in self.drill.steps.values() if s.started or s.phase != "rollback"]
@@ -338,7 +338,7 @@ class DrillReport:
         return time.astimezone(UTC).strftime("%H:%M:%S")
 
     @staticmethod
-    def late(step: Step) -> bool:
+    def late(step: StepEntry) -> bool:
         """Whether a step took longer than its target."""
         return step.target is not None and step.duration is not None and step.duration > step.target
 

@@ -1,7 +1,7 @@
 """Fits text into a limited number of terminal rows, the most important parts first.
 
-A `Part` offers several versions of itself, and `fit` picks the longest that the rows allow. For example, a part
-with the versions ``(0, [title])`` and ``(2, [title, fix])`` gets its title before any version of priority 1 gets a
+A `ScreenSection` offers several versions of itself, and `fit` picks the longest that the rows allow. For example, a
+part with the versions ``(0, [title])`` and ``(2, [title, fix])`` gets its title before any version of priority 1 gets a
 row, and its fix only after them.
 """
 
@@ -24,15 +24,15 @@ _LENGTHS = ((1, 1), (1, 2), (3, 2), (5, 2))
 
 
 @dataclass(frozen=True)
-class Part:
+class ScreenSection:
     """A part of the output in several lengths, shortest first. Each version has a priority; lower ones get their rows
     first. ``after`` is a part without which this one is not shown."""
 
     versions: Sequence[tuple[int, Sequence[str]]]
-    after: Part | None = None
+    after: ScreenSection | None = None
 
 
-def fit(parts: Sequence[Part], limit: int) -> list[str]:
+def fit(parts: Sequence[ScreenSection], limit: int) -> list[str]:
     """Returns the lines of the longest versions that fit into ``limit`` rows together, in the order of the parts."""
     candidates = []
     for part in parts:
@@ -110,14 +110,14 @@ def first_sentences(text: str, limit: int, suffix: str) -> str:
     return cut(text, limit, suffix)
 
 
-def listing(entries: Sequence[str], command: str) -> Part:
+def listing(entries: Sequence[str], command: str) -> ScreenSection:
     """Returns a part with the first entries. It counts the others, and gives the command that shows them."""
 
     def first(count: int, limit: int) -> list[str]:
         rest = [f"  and {len(entries) - count:,} more: {command}"] if entries[count:] else []
         return [*(cut(entry, limit) for entry in entries[:count]), *rest]
 
-    return Part([(priority, first(*length)) for priority, length in enumerate(_LENGTHS)])
+    return ScreenSection([(priority, first(*length)) for priority, length in enumerate(_LENGTHS)])
 
 
 def table(

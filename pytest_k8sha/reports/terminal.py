@@ -33,7 +33,7 @@ from pytest_k8sha.reports.overview.priorities import ENTRY, ESSENTIAL, EXPLANATI
 from pytest_k8sha.reports.problems import Problem, TodoItem, problems, todo_list
 from pytest_k8sha.reports.problems.problem_headline import count_and_place, problem_headline
 from pytest_k8sha.reports.problems.problem_lookup import is_listed, requested_checks
-from pytest_k8sha.reports.screen import Part, cut, fit, rows
+from pytest_k8sha.reports.screen import ScreenSection, cut, fit, rows
 from pytest_k8sha.reports.totals import Totals
 from pytest_k8sha.reports.whatif import answer, answer_text
 
@@ -159,11 +159,11 @@ class Overview:
         lines += map(one_line, last)
         return lines
 
-    def caveats(self, inconclusive_rows: int = 3) -> Iterator[Part]:
+    def caveats(self, inconclusive_rows: int = 3) -> Iterator[ScreenSection]:
         """Yields what a list of problems cannot show: what was not checked, and what was left behind."""
         notices = Notices(self.model, self.arguments)
         yield from notices.warnings(inconclusive_rows=inconclusive_rows)
-        yield Part([(ESSENTIAL - 1, Footer(self.model, arguments=self.arguments).lines())])
+        yield ScreenSection([(ESSENTIAL - 1, Footer(self.model, arguments=self.arguments).lines())])
 
     @cached_property
     def _problems(self) -> list[Problem]:
@@ -203,47 +203,51 @@ class Overview:
         hidden = _problems_of(item for item in self._items if item not in shown)
         return Footer(self.model, _problems_of(self._items), hidden, self.arguments, self.closing)
 
-    def _list(self, shown: Sequence[TodoItem]) -> list[Part]:
+    def _list(self, shown: Sequence[TodoItem]) -> list[ScreenSection]:
         """Returns the parts above the footer."""
         if self._is_whatif:
             return self._answers()
 
         # In a whole run with problems, the footer's count is enough for a check that could not decide.
         only_errors = bool(shown) and not requested_checks(self.model)
-        incomplete = Part([(ESSENTIAL, self._footer(shown).lines_above_list())])
+        incomplete = ScreenSection([(ESSENTIAL, self._footer(shown).lines_above_list())])
         parts = [*self._heading(), incomplete, *self._notices(only_errors=only_errors)]
         parts += self._missing_backup_tool(shown)
         if shown:
-            parts.append(Part([(EXPLANATION, [""])]))
+            parts.append(ScreenSection([(EXPLANATION, [""])]))
         return [*parts, *self._entries().parts(shown), outages_part(self.model)]
 
-    def _missing_backup_tool(self, shown: Sequence[TodoItem]) -> Iterator[Part]:
+    def _missing_backup_tool(self, shown: Sequence[TodoItem]) -> Iterator[ScreenSection]:
         """Yields the problem that no backup tool was found, if more urgent ones keep it out of the list."""
         for item in self._items:
             if item.cause == "no-backup-tool" and not item.suggestion and item not in shown:
                 yield status(item.title, suffix=f" [{reference(item)}]")
 
-    def _notices(self, *, inconclusive_rows: int = 3, only_errors: bool = False) -> Iterator[Part]:
+    def _notices(
+        self, *, inconclusive_rows: int = 3, only_errors: bool = False
+    ) -> Iterator[ScreenSection]:
         notices = Notices(self.model, self.arguments)
         yield from notices.warnings(inconclusive_rows=inconclusive_rows, only_errors=only_errors)
         yield from changes(self.model, self.earlier)
         yield from accepted(self.exceptions)
         yield from notices.notes()
 
-    def _answers(self) -> list[Part]:
+    def _answers(self) -> list[ScreenSection]:
         """Returns the answers of a what-if run, which take the place of the to-do list."""
         parts = [status(f"{self._headline()}.")]
         parts += answer_text.parts(self.model, ENTRY, self.arguments)
-        parts.append(Part([(EXPLANATION, [""])]))
+        parts.append(ScreenSection([(EXPLANATION, [""])]))
         if self.model.open_failures:
             parts.append(
-                Part([(ESSENTIAL, [f"problems and remedies: k8sha findings{self.arguments}"])])
+                ScreenSection(
+                    [(ESSENTIAL, [f"problems and remedies: k8sha findings{self.arguments}"])]
+                )
             )
 
         # The answers already list the inconclusive findings.
         return [*parts, outages_part(self.model), *self._notices(inconclusive_rows=1)]
 
-    def _heading(self) -> Iterator[Part]:
+    def _heading(self) -> Iterator[ScreenSection]:
         """Yields the first lines. With one cluster, the number of problems is the only count."""
         model = self.model
         open_problems = _problems_of(item for item in self._items if not item.suggestion)
@@ -258,7 +262,7 @@ class Overview:
 
         is_only_result = not self._items and not releases.were_tested(model)
         if model.has_several_clusters or (is_one_cluster and is_only_result):
-            yield Part([(EXPLANATION, self._cluster_lines())])
+            yield ScreenSection([(EXPLANATION, self._cluster_lines())])
 
     def _cluster_lines(self) -> list[str]:
         """Returns the totals of each cluster. If there are too many, the best ones share a line."""
@@ -286,7 +290,7 @@ def _problems_of(items: Iterable[TodoItem]) -> list[Problem]:
     return [problem for item in items for problem in item.problems]
 
 
-def _longest(parts: Iterable[Part], priority: float = float("inf")) -> list[str]:
+def _longest(parts: Iterable[ScreenSection], priority: float = float("inf")) -> list[str]:
     """Returns the lines of the longest version of each part, up to a priority."""
     lines: list[str] = []
     for part in parts:

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Literal
 from pydantic import BaseModel, ConfigDict, Field, ValidationInfo, field_validator
 
 from pytest_k8sha.core.errors import FileProblem, FileProblems
-from pytest_k8sha.core.kubernetes.patches import Step, apply_step, merge
+from pytest_k8sha.core.kubernetes.patches import PatchOperation, apply_step, merge
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.registry import System, systems
 from pytest_k8sha.core.settings import bundled
@@ -108,7 +108,7 @@ class Change(BaseModel):
     patch: dict[str, Any] | None = Field(
         None, description="a merge patch: null removes a key, a list is replaced"
     )
-    steps: list[Step] = Field(
+    steps: list[PatchOperation] = Field(
         default_factory=list, description="a JSON patch, for fields inside lists"
     )
     delete: bool = Field(False, description="omit the object")  # noqa: FBT003 - a default of pydantic

@@ -15,7 +15,7 @@ from pytest_k8sha.core.safety.hash_chain import Record
 from pytest_k8sha.faults.probes import summary
 from pytest_k8sha.faults.probes.objective import Objective
 from pytest_k8sha.faults.probes.outage import Fault, Outage
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.rules.judge import Judge
 
@@ -27,7 +27,7 @@ class Course:
     subject: str
     objective: str
     seconds: float
-    down: tuple[tuple[float, float, Outcome], ...] = ()
+    down: tuple[tuple[float, float, RequestOutcome], ...] = ()
     faults: tuple[Fault, ...] = ()
     rate: float = 20.0
     latency: float = 0.02
@@ -40,14 +40,14 @@ class Course:
         for k in range(int(self.seconds * self.rate)):
             due = k / self.rate
             if self.sleeps and self.sleeps[0] <= due < self.sleeps[1]:
-                found.append(Sample(k, due, 0, 0, Outcome.MISSED, detail="12.0 ms late"))
+                found.append(Sample(k, due, 0, 0, RequestOutcome.MISSED, detail="12.0 ms late"))
                 continue
             sent = due + 0.0004
             bad = next((kind for begin, end, kind in self.down if begin <= sent < end), None)
             after = min((sent - end for _, end, _ in self.down if sent >= end), default=99.0)
             took = self.latency * (1 + chance.random() + 6 * max(0.0, 1 - after))
             if bad is not None:
-                took = 1.0 if bad is Outcome.TIMEOUT else 0.001
+                took = 1.0 if bad is RequestOutcome.TIMEOUT else 0.001
             instance = f"web-{k % 3}"
             found.append(
                 Sample(
@@ -55,7 +55,7 @@ class Course:
                     due,
                     sent,
                     sent + took,
-                    bad or Outcome.OK,
+                    bad or RequestOutcome.OK,
                     "0" * 12,
                     instance if not bad else "",
                 )
@@ -68,21 +68,21 @@ COURSES = {
         "Service shop/web",
         "downtime <= 5s, recovery <= 10s, p99 < 300ms",
         40,
-        down=((8.1, 9.6, Outcome.REFUSED),),
+        down=((8.1, 9.6, RequestOutcome.REFUSED),),
         faults=(Fault("one pod of web is killed", 8.0, 8.05, 8.6),),
     ),
     "AVL-SVC-002": Course(
         "Service shop/cart",
         "downtime <= 5s, error_rate < 1%",
         60,
-        down=((11.0, 24.5, Outcome.TIMEOUT), (26.0, 26.4, Outcome.RESET)),
+        down=((11.0, 24.5, RequestOutcome.TIMEOUT), (26.0, 26.4, RequestOutcome.RESET)),
         faults=(Fault("node west-node-2 is stopped", 10.0, 10.4, 40.0), Fault("a late reboot", 40.0, 40.2)),
     ),
     "AVL-CTL-003": Course(
         "writes to the API",
         "longest <= 1s",
         30,
-        down=((9.2, 9.9, Outcome.ERROR),),
+        down=((9.2, 9.9, RequestOutcome.ERROR),),
         faults=(Fault("the etcd leader is killed", 9.0, 9.02, 12.0),),
         sleeps=(9.8, 10.9),
     ),
@@ -154,8 +154,8 @@ def write(path: Path, courses: dict[str, Course], run: str) -> Path:
 def earlier() -> dict[str, Course]:
     """The run before: cart was down for less, search made an error, and a check existed that is gone."""
     cart, search = COURSES["AVL-SVC-002"], COURSES["AVL-SVC-003"]
-    better = Course(**{**vars(cart), "down": ((11.0, 13.0, Outcome.TIMEOUT),)})
-    worse = Course(**{**vars(search), "down": ((5.0, 5.5, Outcome.RESET),)})
+    better = Course(**{**vars(cart), "down": ((11.0, 13.0, RequestOutcome.TIMEOUT),)})
+    worse = Course(**{**vars(search), "down": ((5.0, 5.5, RequestOutcome.RESET),)})
     return {
         **COURSES,
         "AVL-SVC-002": better,

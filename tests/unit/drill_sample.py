@@ -20,7 +20,7 @@ from pytest_k8sha.disaster_recovery.continuity.drill_record import (
     Objective,
     People,
     Plan,
-    Step,
+    StepEntry,
 )
 from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillFinding as Finding
 
@@ -43,9 +43,9 @@ PLAN = Plan(
     digest=sha256(SOURCE).hexdigest(),
     objectives=(Objective(name="rto", limit=60), Objective(name="rpo", limit=300)),
     steps=(
-        Step(id="1", name="Stop two members", kind="experiment", cluster="east"),
-        Step(id="2", name="Decide", kind="manual", question="Restore from the snapshot?"),
-        Step(id="3", name="Restore", kind="restore", cluster="east", target=45),
+        StepEntry(id="1", name="Stop two members", kind="experiment", cluster="east"),
+        StepEntry(id="2", name="Decide", kind="manual", question="Restore from the snapshot?"),
+        StepEntry(id="3", name="Restore", kind="restore", cluster="east", target=45),
     ),
 )
 DIAGNOSIS = Diagnosis(

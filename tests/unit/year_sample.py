@@ -31,7 +31,7 @@ from pytest_k8sha.disaster_recovery.continuity.drill_record import (
     Objective,
     People,
     Plan,
-    Step,
+    StepEntry,
 )
 from pytest_k8sha.disaster_recovery.continuity.period import Period
 from pytest_k8sha.drills.conclusion import conclude
@@ -163,8 +163,8 @@ def write_drill(
     recovery = "restore" if fault == "restore" else "wait"
     entries = [
         Event(kind="fault", time=started, text="the fault is in effect", step="1"),
-        Step(id="1", name="Inject the fault", kind="experiment", duration=0.4, **done),
-        Step(id="2", name=f"Recover {service}", kind=recovery, duration=rto, **done),
+        StepEntry(id="1", name="Inject the fault", kind="experiment", duration=0.4, **done),
+        StepEntry(id="2", name=f"Recover {service}", kind=recovery, duration=rto, **done),
         Event(kind="service back", time=back),
         *objectives,
     ]
@@ -196,7 +196,7 @@ def write_tabletop(
         DrillFinding(subject=text, text=text, owner="Li Wei", due=day_of(due), step="1")
         for text, due in lessons.items()
     ]
-    step = Step(id="1", name="Lessons", kind="manual", question="What must change?")
+    step = StepEntry(id="1", name="Lessons", kind="manual", question="What must change?")
     answer = {
         "answer": "; ".join(lessons),
         "answered_by": "Li Wei",

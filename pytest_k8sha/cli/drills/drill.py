@@ -18,7 +18,7 @@ from pytest_k8sha.core.text import one_line
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
     from pytest_k8sha.drills.drill import Drill
-    from pytest_k8sha.drills.spec import Location, Step
+    from pytest_k8sha.drills.spec import DrillStep, Location
 
 
 @click.group("drill", commands=[new])
@@ -108,7 +108,7 @@ def check(file: Path, cluster: tuple[str, ...], fleet: Path | None, *, as_json: 
     console.say("the drill is valid; nothing was changed")
 
 
-def _action(loaded: Drill, location: Location, step: Step) -> str:
+def _action(loaded: Drill, location: Location, step: DrillStep) -> str:
     """Describes in one line what a step does."""
     import yaml
 

@@ -24,7 +24,7 @@ from pytest_k8sha.core import clock, commands
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import one_line, printable
 from pytest_k8sha.drills.runner import Runner
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.context import Context
@@ -173,7 +173,7 @@ def _users_tile(series: Iterable[Iterable[Sample]], now: float) -> Panel:
     successes = []
     for samples in series:
         for sample in samples:
-            if sample.outcome is not Outcome.MISSED and sample.done > now - 3:
+            if sample.outcome is not RequestOutcome.MISSED and sample.done > now - 3:
                 successes.append(sample.ok)
 
     if not successes:

@@ -161,7 +161,7 @@ def _show_details(result: History) -> None:
 
 def _show_screen(result: History, command: str) -> None:
     """Prints as much as fits one screen. ``command`` prints the details."""
-    from pytest_k8sha.reports.screen import Part, cut, fit, listing
+    from pytest_k8sha.reports.screen import ScreenSection, cut, fit, listing
     from pytest_k8sha.reports.terminal import ROWS
 
     sections: list[_Section] = [(line, []) for line in _opening(result)]
@@ -173,9 +173,9 @@ def _show_screen(result: History, command: str) -> None:
     parts = []
     for heading, entries in sections:
         heading_lines = [cut(heading, 2)] if heading else []
-        parts.append(Part([(-1, heading_lines)]))
+        parts.append(ScreenSection([(-1, heading_lines)]))
         parts.append(listing(entries, command))
-    parts.append(Part([(-1, [f"details: {command}"])]))
+    parts.append(ScreenSection([(-1, [f"details: {command}"])]))
 
     console.say("\n".join(fit(parts, ROWS - 2)))
 

@@ -32,7 +32,7 @@ from pytest_k8sha.core.settings import Settings
 if TYPE_CHECKING:
     from pytest_k8sha.core.notifications.receivers import Receiver
     from pytest_k8sha.reports.nightly.night import Night, Observer
-    from pytest_k8sha.reports.nightly.outcome import Outcome
+    from pytest_k8sha.reports.nightly.outcome import NightOutcome
     from pytest_k8sha.reports.nightly.team_receivers import TeamReceivers
 
 SECONDS = options.Seconds()
@@ -176,7 +176,7 @@ def nightly(
     from pytest_k8sha.reports.model import Selection
     from pytest_k8sha.reports.nightly import history, metrics, team_receivers
     from pytest_k8sha.reports.nightly.failures import Failures
-    from pytest_k8sha.reports.nightly.outcome import Outcome
+    from pytest_k8sha.reports.nightly.outcome import NightOutcome
 
     receivers = resolve(notify)
     failures = Failures(receivers, console.note)
@@ -228,7 +228,7 @@ def nightly(
             folder = stack.enter_context(temporary.folder())
             paths = tonight.records(folder, dead)
 
-        outcome = Outcome.of(tonight, paths, accepted, Selection.of(team, namespace))
+        outcome = NightOutcome.of(tonight, paths, accepted, Selection.of(team, namespace))
         outcome.level = fail_on
         outcome.errors = failures.errors
         damaged_records.warn(outcome.model.digests)
@@ -427,7 +427,7 @@ def _prepare(out: Path) -> None:
 
 
 def _commit(
-    outcome: Outcome,
+    outcome: NightOutcome,
     option: int,
     note: Callable[[str], None],
     *,
@@ -454,13 +454,13 @@ def _commit(
     outcome.commit(delivered=delivered, keep=keep, unnotified=unnotified, on_deleted=print_deletion)
 
 
-def _write_reports(outcome: Outcome, folder: Path, *, team_pages: bool) -> None:
+def _write_reports(outcome: NightOutcome, folder: Path, *, team_pages: bool) -> None:
     outcome.write_reports(folder)
     if team_pages:
         outcome.write_team_pages(folder)
 
 
-def _show(outcome: Outcome, out: Path, arguments: str, *, details: bool) -> None:
+def _show(outcome: NightOutcome, out: Path, arguments: str, *, details: bool) -> None:
     """Prints the result of the night.
 
     After an error of the run, it prints everything, because the records in ``out`` may be missing.
@@ -480,7 +480,7 @@ def _show(outcome: Outcome, out: Path, arguments: str, *, details: bool) -> None
         console.say(line)
 
 
-def _notify(outcome: Outcome, receivers: Sequence[Receiver], link: str) -> bool:
+def _notify(outcome: NightOutcome, receivers: Sequence[Receiver], link: str) -> bool:
     """Sends the notifications, and returns whether all were delivered."""
     from pytest_k8sha.core.notifications.delivery import send
     from pytest_k8sha.reports.nightly import message
@@ -497,7 +497,9 @@ def _notify(outcome: Outcome, receivers: Sequence[Receiver], link: str) -> bool:
     return not any(delivery.error for delivery in deliveries)
 
 
-def _notify_teams(outcome: Outcome, teams: Mapping[str, TeamReceivers], link: str) -> list[str]:
+def _notify_teams(
+    outcome: NightOutcome, teams: Mapping[str, TeamReceivers], link: str
+) -> list[str]:
     """Notifies each team, and returns those with a receiver that failed."""
     from pytest_k8sha.reports.nightly.team_receivers import notify
 

@@ -13,7 +13,7 @@ from pytest_k8sha.cli.results import recorded_run
 from pytest_k8sha.core.errors import UsageError, write_errors
 
 if TYPE_CHECKING:
-    from pytest_k8sha.reports.fixes.fix_plan import Plan, Step
+    from pytest_k8sha.reports.fixes.fix_plan import FixStep, Plan
     from pytest_k8sha.reports.fixes.fix_sources import SourceFolder
     from pytest_k8sha.reports.model import ReportModel
     from pytest_k8sha.reports.problems import Problem
@@ -241,7 +241,7 @@ def _folder_as_json(folder: SourceFolder, out: Path) -> dict[str, Any]:
     }
 
 
-def _step_as_json(step: Step) -> dict[str, Any]:
+def _step_as_json(step: FixStep) -> dict[str, Any]:
     from pytest_k8sha.reports.fixes import fix_text
 
     partial = [problem.id for problem in step.problems if fix_text.unresolved(problem)]

@@ -23,7 +23,7 @@ from pytest_k8sha.clusters.kube.listing import failed_lists
 from pytest_k8sha.clusters.kube.resources import Resource
 from pytest_k8sha.clusters.kube.transport import responses
 from pytest_k8sha.clusters.kube.transport.connection import Connection, Connector, private_file
-from pytest_k8sha.clusters.kube.transport.responses import Answer as Answer
+from pytest_k8sha.clusters.kube.transport.responses import ApiResponse as ApiResponse
 from pytest_k8sha.clusters.kube.transport.retries import Retries
 from pytest_k8sha.core.errors import ApiError, Inconclusive, TransportError
 
@@ -187,7 +187,7 @@ class Client:
 
     def answer(
         self, path: str, *, query: Mapping[str, Any] | None = None, timeout: float = TIMEOUT
-    ) -> Answer:
+    ) -> ApiResponse:
         """Sends one GET and returns the response with its headers, whatever the status.
 
         Raises `TransportError` when no usable answer came, and `ImpactRefused`.
@@ -201,7 +201,7 @@ class Client:
 
         self.guard.learn_secrets(path, body)
         headers = {name.lower(): text for name, text in response.headers.items()}
-        return Answer(response.status, headers, body)
+        return ApiResponse(response.status, headers, body)
 
     def stream(
         self, path: str, *, query: Mapping[str, Any], timeout: float = TIMEOUT

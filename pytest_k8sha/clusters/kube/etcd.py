@@ -88,7 +88,7 @@ class Status:
 
 
 @dataclass(frozen=True)
-class Member:
+class EtcdMember:
     """A member, as etcd's list of members describes it."""
 
     id: str
@@ -170,7 +170,7 @@ class Etcd:
             match = _QUOTA_METRIC.search(response.read())
             return int(float(match[1])) if match else 0
 
-    def members(self, member: int, *, timeout: float = TIMEOUT) -> list[Member]:
+    def members(self, member: int, *, timeout: float = TIMEOUT) -> list[EtcdMember]:
         """The list of members as one member has it."""
         members = []
         response = self.ask(member, "/v3/cluster/member/list", timeout=timeout)
@@ -179,7 +179,9 @@ class Etcd:
             is_learner = bool(entry.get("isLearner", False))
             client_urls = tuple(entry.get("clientURLs") or ())
             peer_urls = tuple(entry.get("peerURLs") or ())
-            members.append(Member(_hex(entry.get("ID")), name, is_learner, client_urls, peer_urls))
+            members.append(
+                EtcdMember(_hex(entry.get("ID")), name, is_learner, client_urls, peer_urls)
+            )
         return members
 
     def alarms(self, member: int, *, timeout: float = TIMEOUT) -> list[tuple[str, str]]:

@@ -8,7 +8,7 @@ from typing import Any, Literal
 from pydantic import BaseModel, ConfigDict, Field
 
 
-class Step(BaseModel):
+class PatchOperation(BaseModel):
     """One operation of a JSON patch (RFC 6902): add, replace or remove."""
 
     model_config = ConfigDict(extra="forbid")
@@ -35,7 +35,7 @@ def merge(target: Any, patch: Any) -> Any:
     return result
 
 
-def apply_step(target: Any, step: Step) -> None:
+def apply_step(target: Any, step: PatchOperation) -> None:
     """Applies one operation of a JSON patch in place. Raises ValueError for a path that does not exist."""
     *parents, last = [_unescape(part) for part in step.path[1:].split("/")]
     parent = target
@@ -57,7 +57,7 @@ def _unescape(part: str) -> str:
     return part.replace("~1", "/").replace("~0", "~")
 
 
-def _apply_to_list(items: list[Any], index: str, step: Step) -> None:
+def _apply_to_list(items: list[Any], index: str, step: PatchOperation) -> None:
     if step.op == "remove":
         del items[int(index)]
     elif step.op == "replace":
@@ -79,7 +79,7 @@ def _position(items: list[Any], index: str) -> int:
     return position
 
 
-def _apply_to_object(obj: dict[str, Any], key: str, step: Step) -> None:
+def _apply_to_object(obj: dict[str, Any], key: str, step: PatchOperation) -> None:
     if step.op == "remove":
         del obj[key]
     elif step.op == "replace" and key not in obj:

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Self, cast
 from pydantic import AwareDatetime, BaseModel, Field, create_model, model_validator
 
 from pytest_k8sha.core.errors import FileProblem, FileProblems, UsageError
-from pytest_k8sha.core.plan_file import Part, Seconds, paths, placed
+from pytest_k8sha.core.plan_file import PlanModel, Seconds, paths, placed
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.yaml_io.models import load as typed
 from pytest_k8sha.disaster_recovery.databases.named import NamedDatabase
@@ -27,7 +27,7 @@ BUMP = 1_000_000_000
 _SIZE = r"[1-9][0-9]*(\.[0-9]+)?[MGT]i?"
 
 
-class Objectives(Part):
+class Objectives(PlanModel):
     """The recovery objectives, in seconds or as a duration such as ``15m``. An explicit RPO is the default ``max_age``
     of the backups in the plan. Unless it comes from ``service``, it also applies to backups that are not listed."""
 
@@ -60,7 +60,7 @@ class Objectives(Part):
         return self.rpo if "rpo" in self.model_fields_set else None
 
 
-class EtcdPlan(Part):
+class EtcdPlan(PlanModel):
     """How etcd is backed up and restored."""
 
     snapshot: Path | None = Field(
@@ -80,7 +80,7 @@ class EtcdPlan(Part):
     )
 
 
-class ManifestsPlan(Part):
+class ManifestsPlan(PlanModel):
     """A backup of manifests: a folder, a tar or a zip."""
 
     backup: Path | None = Field(
@@ -96,7 +96,7 @@ class ManifestsPlan(Part):
     )
 
 
-class ObjectStorePlan(Part):
+class ObjectStorePlan(PlanModel):
     """A place where backups are kept: a bucket of an S3 service, or a folder."""
 
     name: str = Field(description="its name in reports")
@@ -152,7 +152,7 @@ class ObjectStorePlan(Part):
         return self
 
 
-class ApplicationPlan(Part):
+class ApplicationPlan(PlanModel):
     """An application that backs itself up: a CronJob dumps its database into a claim or a bucket."""
 
     namespace: str = Field(description="the namespace of its CronJob, claim and database")
@@ -225,7 +225,7 @@ class ApplicationPlan(Part):
         return f"{self.namespace}/{self.cronjob}"
 
 
-class VolumePlan(Part):
+class VolumePlan(PlanModel):
     """A claim whose data are backed up as a volume."""
 
     namespace: str
@@ -259,7 +259,7 @@ class VolumePlan(Part):
         return self
 
 
-class RestorePlan(Part):
+class RestorePlan(PlanModel):
     """The value of the fixture `restore_plan`. The installed systems add more sections to it.
 
     For example::

@@ -54,7 +54,7 @@ class Entry(_Model):
 
 
 class People(_Model):
-    """The roles of a drill. Only these, `Step.answered_by` and `DrillFinding.owner` hold names of people."""
+    """The roles of a drill. Only these, `StepEntry.answered_by` and `DrillFinding.owner` hold names of people."""
 
     operator: str = ""
     witness: str = ""
@@ -91,7 +91,7 @@ class InputFile(_Model):
     kind: Literal["plain", "masked", "secret", "unreadable"] = "plain"
 
 
-class Step(Entry):
+class StepEntry(Entry):
     """A step, written when it starts and again when it ends. ``id`` is its position: 2, or 2.1 in a parallel step.
 
     Times are seconds. ``details`` has the proof of a fault's effect, a backup's digest, the counts of a restore.
@@ -176,7 +176,7 @@ class Plan(Entry):
     next_date: date | None = None
     retention: str = ""
     objectives: tuple[Objective, ...] = ()
-    steps: tuple[Step, ...] = ()
+    steps: tuple[StepEntry, ...] = ()
     inputs: tuple[InputFile, ...] | None = None
     """The other files that the drill read. None in records of earlier releases, where they are unknown."""
     held_on: date | None = None
@@ -293,7 +293,7 @@ CRASHED = End(
     verdict=Verdict.INCONCLUSIVE,
     reason="the drill was killed, or is still running",
 )
-_ENTRIES = {entry.line_kind: entry for entry in (Plan, Step, Objective, Event, End)}
+_ENTRIES = {entry.line_kind: entry for entry in (Plan, StepEntry, Objective, Event, End)}
 _TIME = TypeAdapter(AwareDatetime)
 
 
@@ -311,7 +311,7 @@ class DrillResult:
     started: datetime
     ended: datetime | None = None
     end: End = CRASHED
-    steps: dict[str, Step] = field(default_factory=dict)
+    steps: dict[str, StepEntry] = field(default_factory=dict)
     objectives: dict[str, Objective] = field(default_factory=dict)
     events: list[Event] = field(default_factory=list)
     clusters: dict[str, dict[str, Any]] = field(default_factory=dict)
@@ -411,7 +411,7 @@ class DrillResult:
             case Plan():
                 self.steps = {step.id: step for step in entry.steps}
                 self.objectives = {objective.name: objective for objective in entry.objectives}
-            case Step():
+            case StepEntry():
                 self.steps[entry.id] = entry
             case Objective():
                 self.objectives[entry.name] = entry

@@ -22,7 +22,7 @@ from pydantic import (
 from pydantic_core import CoreSchema, InitErrorDetails, PydanticCustomError
 
 from pytest_k8sha.core import durations
-from pytest_k8sha.core.plan_file import Part, Seconds, parse_date
+from pytest_k8sha.core.plan_file import PlanModel, Seconds, parse_date
 from pytest_k8sha.core.plan_file import plain_text as plain_text
 from pytest_k8sha.core.yaml_io.models import errors_of
 
@@ -46,7 +46,7 @@ ASSUMED_UTC = timezone(timedelta(0), "UTC")
 """The zone of a time that was written without an offset."""
 
 
-class Entry(Part):
+class Entry(PlanModel):
     """A part of a file that other tools also read. Unknown keys are allowed and empty values are ignored, but a
     key that closely resembles a field name is a validation error."""
 

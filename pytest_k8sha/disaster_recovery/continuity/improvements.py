@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 from pydantic import BeforeValidator, Field
 
-from pytest_k8sha.core.plan_file import Part
+from pytest_k8sha.core.plan_file import PlanModel
 from pytest_k8sha.disaster_recovery.continuity.entries import (
     Date,
     Entry,
@@ -40,7 +40,7 @@ def _hyphenated(value: Any) -> Any:
 Status = Literal["open", "planned", "in-progress", "blocked", "completed", "cancelled"]
 
 
-class Criteria(Part):
+class Criteria(PlanModel):
     """The drill or check that closes an improvement by passing."""
 
     drill: str = Field(default="", description="the name of a drill")

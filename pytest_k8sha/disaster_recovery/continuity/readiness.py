@@ -25,7 +25,11 @@ from pytest_k8sha.disaster_recovery.continuity.history import (
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.continuity.bia import Bia, Service
-    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult, Objective, Step
+    from pytest_k8sha.disaster_recovery.continuity.drill_record import (
+        DrillResult,
+        Objective,
+        StepEntry,
+    )
     from pytest_k8sha.disaster_recovery.continuity.files import Files
 
 VALIDITY = timedelta(days=365)
@@ -173,7 +177,7 @@ def _command_lines(node: Any) -> Iterator[tuple[str, str]]:
                 yield from _command_lines(step)
 
 
-def recovery_steps(run: DrillResult) -> list[Step]:
+def recovery_steps(run: DrillResult) -> list[StepEntry]:
     """Returns the steps after the first fault. A runbook must not tell its reader to inject the fault."""
     steps = [
         step

@@ -6,11 +6,11 @@ from typing import Annotated, Literal, Self
 
 from pydantic import Field, field_validator, model_validator
 
-from pytest_k8sha.core.plan_file import Part, Seconds
+from pytest_k8sha.core.plan_file import PlanModel, Seconds
 from pytest_k8sha.disaster_recovery.databases.engine import DATABASE_ENGINES
 
 
-class NamedDatabase(Part):
+class NamedDatabase(PlanModel):
     """A database that discovery misses, or whose credentials or objectives it cannot know."""
 
     engine: str = Field(description="the database product, such as PostgreSQL")

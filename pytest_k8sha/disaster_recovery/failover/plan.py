@@ -28,7 +28,7 @@ from pytest_k8sha.clusters.expectations import address
 from pytest_k8sha.clusters.kube.manifests import fill
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.network import http_request
-from pytest_k8sha.core.plan_file import Part, Seconds
+from pytest_k8sha.core.plan_file import PlanModel, Seconds
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.yaml_io.models import load as typed
 from pytest_k8sha.faults.chaos.spec import Percent
@@ -94,7 +94,7 @@ def is_call(action: list[str]) -> bool:
     return len(action) == 1 and action[0].startswith(("http://", "https://"))
 
 
-class Service(Part):
+class Service(PlanModel):
     """The service as its users reach it."""
 
     url: Url = Field(
@@ -124,7 +124,7 @@ class Service(Part):
     )
 
 
-class Loss(Part):
+class Loss(PlanModel):
     """How to inject a fault into a member, and how to undo it."""
 
     lose: Action = Field(
@@ -136,7 +136,7 @@ class Loss(Part):
     shows: Url = Field(description="a URL that returns 200 normally, but not during the fault")
 
 
-class Member(Part):
+class FailoverMember(PlanModel):
     """A cluster that runs the service."""
 
     priority: int = Field(ge=1, description="1 is the primary; the next one takes over")
@@ -171,7 +171,7 @@ class Member(Part):
     )
 
 
-class Objectives(Part):
+class Objectives(PlanModel):
     """The objectives that a failover must meet."""
 
     rto: Seconds = Field(
@@ -198,7 +198,7 @@ class Objectives(Part):
     )
 
 
-class Orders(Part):
+class Orders(PlanModel):
     """A mechanism that is controlled by programs or HTTP calls."""
 
     status: Action = Field(
@@ -210,7 +210,7 @@ class Orders(Part):
     timeout: Seconds = Field(default=60.0, gt=0, description="the timeout of one command")
 
 
-class Patched(Part):
+class Patched(PlanModel):
     """A mechanism that follows a field of a Kubernetes object."""
 
     cluster: str = Field(description="the member whose API holds the object")
@@ -227,7 +227,7 @@ class Patched(Part):
     )
 
 
-class Records(Part):
+class Records(PlanModel):
     """A DNS name that points to the active member, changed by dynamic update (RFC 2136)."""
 
     server: Listener = Field(description="the name server that accepts updates, HOST:PORT")
@@ -246,7 +246,7 @@ class Records(Part):
     timeout: Seconds = Field(default=10.0, gt=0)
 
 
-class Gate(Part):
+class Gate(PlanModel):
     """The reference mechanism: `k8sha failover gate PLAN`, on HAProxy."""
 
     listen: Listener = Field(description="the address that users connect to, HOST:PORT")
@@ -285,7 +285,7 @@ class Gate(Part):
     )
 
 
-class Expected(Part):
+class Expected(PlanModel):
     """An alert that must fire when the primary cluster is lost."""
 
     labels: dict[str, str] = Field(
@@ -300,7 +300,7 @@ class Expected(Part):
     )
 
 
-class Alerts(Part):
+class Alerts(PlanModel):
     """The alerts that must fire when a cluster is lost."""
 
     alertmanager: Url = Field(description="the base URL of Alertmanager")
@@ -311,7 +311,7 @@ class Alerts(Part):
     expected: dict[str, Expected] = Field(min_length=1, description="the expected alerts, by name")
 
 
-class Mechanism(Part):
+class Mechanism(PlanModel):
     """The mechanism that moves the service. Set exactly one of these."""
 
     orders: Orders | None = None
@@ -349,11 +349,11 @@ class Mechanism(Part):
         return {name: settings for name, settings in self if settings is not None} | self._added
 
 
-class Plan(Part):
+class Plan(PlanModel):
     """One failover plan."""
 
     service: Service
-    members: dict[str, Member] = Field(
+    members: dict[str, FailoverMember] = Field(
         description="the members, by their cluster names in the fleet"
     )
     objectives: Objectives = Field(default_factory=Objectives)
@@ -362,7 +362,7 @@ class Plan(Part):
 
     @field_validator("members")
     @classmethod
-    def _fit(cls, value: dict[str, Member]) -> dict[str, Member]:
+    def _fit(cls, value: dict[str, FailoverMember]) -> dict[str, FailoverMember]:
         problems = []
         if len(value) < 2:
             problems.append(f"a failover needs two members or more, not {len(value)}")

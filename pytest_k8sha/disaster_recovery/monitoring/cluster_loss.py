@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.disaster_recovery.failover.plan import Member
+from pytest_k8sha.disaster_recovery.failover.plan import FailoverMember
 from pytest_k8sha.disaster_recovery.failover.scenarios import cluster_faults
 from pytest_k8sha.faults.probes.interval import Interval
 
@@ -25,7 +25,9 @@ PERIOD = 1.0
 MARGIN = 30.0
 """Seconds beyond a time limit in which a poll must succeed to show that the limit was missed."""
 
-_LOSS = cluster_faults.Part("monitored-cluster", "the loss of the cluster", actions=("workload",))
+_LOSS = cluster_faults.ClusterPart(
+    "monitored-cluster", "the loss of the cluster", actions=("workload",)
+)
 
 
 @dataclass(frozen=True)
@@ -189,7 +191,7 @@ def lose(
 
     part = cluster_faults.CLUSTER if monitored.control_plane else _LOSS
     experiment = cluster_faults.experiment(
-        cluster, Member(priority=1, workload=monitored.loss), part, folder
+        cluster, FailoverMember(priority=1, workload=monitored.loss), part, folder
     )
     longest = objectives.fires + MARGIN + objectives.lasts  # the cluster's lock must last as long
     spec = experiment.spec.spec.model_copy(update={"hold": longest})

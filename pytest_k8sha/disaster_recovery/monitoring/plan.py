@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from pydantic import ConfigDict, Field, field_validator
 
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.core.plan_file import Part, Seconds
+from pytest_k8sha.core.plan_file import PlanModel, Seconds
 from pytest_k8sha.core.yaml_io import models
 from pytest_k8sha.disaster_recovery.failover.plan import Loss, is_call
 from pytest_k8sha.faults.probes.metric_sources import MetricsServer
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     Problem = tuple[tuple[str | int, ...], str]
 
 
-class MonitoredCluster(Part):
+class MonitoredCluster(PlanModel):
     """A cluster that the server must see."""
 
     model_config = ConfigDict(coerce_numbers_to_str=True)
@@ -45,7 +45,7 @@ class MonitoredCluster(Part):
     )
 
 
-class Objectives(Part):
+class Objectives(PlanModel):
     """How quickly the monitoring must react."""
 
     max_age: Seconds = Field(
@@ -62,7 +62,7 @@ class Objectives(Part):
     )
 
 
-class Rules(Part):
+class Rules(PlanModel):
     """The rules that must be loaded, and the series that they may lack."""
 
     files: list[Path] = Field(
@@ -85,7 +85,7 @@ class Rules(Part):
         return pattern
 
 
-class MonitoringPlan(Part):
+class MonitoringPlan(PlanModel):
     """A monitoring plan. Paths are relative to its folder."""
 
     server: MetricsServer = Field(

@@ -9,7 +9,7 @@ from pydantic import Field, field_validator
 
 from pytest_k8sha.core.add_ons import VirtualAddressSystem
 from pytest_k8sha.core.network.addresses import join_host_port
-from pytest_k8sha.core.plan_file import Part
+from pytest_k8sha.core.plan_file import PlanModel
 from pytest_k8sha.core.registry import ExtensionPoint
 
 VIRTUAL_ADDRESSES: ExtensionPoint[VirtualAddressSystem] = ExtensionPoint(
@@ -21,7 +21,7 @@ def systems_by_name() -> dict[str, VirtualAddressSystem]:
     return {system.name: system for system in VIRTUAL_ADDRESSES}
 
 
-class BalancerPlan(Part):
+class BalancerPlan(PlanModel):
     """The load balancer hosts in front of the API servers of one cluster."""
 
     system: str = Field(description="the program that moves the address")

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Literal, Self, TypeVar
 from pydantic import ConfigDict, Field, field_validator, model_validator
 
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.core.plan_file import Part, Seconds, paths, placed
+from pytest_k8sha.core.plan_file import PlanModel, Seconds, paths, placed
 from pytest_k8sha.core.yaml_io.models import load as typed
 from pytest_k8sha.disaster_recovery.multicluster.api_balancers import BalancerPlan
 from pytest_k8sha.disaster_recovery.multicluster.drift import OTHERS, Override, kind_of
@@ -35,7 +35,7 @@ def _validated(read: Callable[[], T]) -> T:
         raise ValueError(str(error)) from error
 
 
-class OverridePlan(Part):
+class OverridePlan(PlanModel):
     """A value that differs between clusters on purpose."""
 
     of: str = Field(
@@ -57,7 +57,7 @@ class OverridePlan(Part):
         return Override.parse(f"{self.of}:{self.path}", self.values)
 
 
-class SetPlan(Part):
+class SetPlan(PlanModel):
     """Objects that must be identical in every cluster."""
 
     name: str = Field(description="the name of the set in the report")
@@ -94,7 +94,7 @@ class SetPlan(Part):
         ]
 
 
-class PropagationPlan(Part):
+class PropagationPlan(PlanModel):
     """The time limits for a change to reach every cluster."""
 
     within: Seconds = Field(
@@ -107,7 +107,7 @@ class PropagationPlan(Part):
     )
 
 
-class ServicePlan(Part):
+class ServicePlan(PlanModel):
     """A service that others reach by its name."""
 
     url: str = Field(
@@ -157,7 +157,7 @@ class ServicePlan(Part):
         return Target(self.url, expect=self.expect, ca=self.ca)
 
 
-class NetworkPlan(Part):
+class NetworkPlan(PlanModel):
     """Clusters that reach each other's addresses without translation, such as in peered VPCs."""
 
     clusters: list[str] = Field(min_length=2, description="the connected clusters")
@@ -168,7 +168,7 @@ class NetworkPlan(Part):
     )
 
 
-class RangesPlan(Part):
+class RangesPlan(PlanModel):
     """The address ranges of a cluster, each as a CIDR or as FIRST-LAST. They replace those that the cluster shows."""
 
     pods: list[str] = Field(default_factory=list, description="the ranges of pods")
@@ -190,7 +190,7 @@ class RangesPlan(Part):
         return value
 
 
-class SourcePlan(Part):
+class SourcePlan(PlanModel):
     """The folder in Git that holds the empty objects of the trials, for an engine that deploys from Git."""
 
     repository: str = Field(
@@ -206,7 +206,7 @@ class SourcePlan(Part):
     )
 
 
-class OutagePlan(Part):
+class OutagePlan(PlanModel):
     """How to take down a cluster that k8sha did not create. The commands run in the working directory, without a
     shell."""
 
@@ -218,7 +218,7 @@ class OutagePlan(Part):
     )
 
 
-class Plan(Part):
+class Plan(PlanModel):
     """A federation plan.
 
     For example::

@@ -11,7 +11,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.continuity.drill_record import Diagnosis
 from pytest_k8sha.drills.outage_causes.diagnosis import diagnose
 from pytest_k8sha.faults.probes.polling import Poller
-from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.sample import RequestOutcome
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.context import Context
@@ -136,7 +136,9 @@ class OutageWatcher(Poller):
                 sample for sample in source.samples() if start <= sample.done and sample.sent <= end
             ]
             failed = [
-                sample for sample in samples if sample.outcome not in {Outcome.OK, Outcome.MISSED}
+                sample
+                for sample in samples
+                if sample.outcome not in {RequestOutcome.OK, RequestOutcome.MISSED}
             ]
             if failed:
                 last = (

@@ -16,14 +16,14 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.disaster_recovery.failover.mechanisms.base import SwitchRefused
 from pytest_k8sha.drills.context import Context, StepOutcome
-from pytest_k8sha.drills.spec import Condition, Location, Step
+from pytest_k8sha.drills.spec import Condition, DrillStep, Location
 from pytest_k8sha.faults.probes.outage import Fault
 
 if TYPE_CHECKING:
     from pytest_k8sha.faults.probes.steady_query import SteadyQuery
 
 
-def apply(context: Context, step: Step, location: Location) -> StepOutcome:
+def apply(context: Context, step: DrillStep, location: Location) -> StepOutcome:
     """Applies the step's manifests."""
     cluster = context.environment.cluster(step.cluster)
     namespace = step.namespace or "default"
@@ -43,7 +43,7 @@ def apply(context: Context, step: Step, location: Location) -> StepOutcome:
     return StepOutcome(f"{len(objects)} objects applied", verdict)
 
 
-def wait(context: Context, step: Step) -> StepOutcome:
+def wait(context: Context, step: DrillStep) -> StepOutcome:
     """Waits for a time, for a condition of an object, or until the service is up."""
     if isinstance(step.wait, float):
         context.wait(lambda: False, step.wait)
@@ -58,7 +58,7 @@ def wait(context: Context, step: Step) -> StepOutcome:
     return StepOutcome(f"the service did not recover in time; {context.monitor.state()}", verdict)
 
 
-def _await_object(context: Context, step: Step, condition: Condition) -> StepOutcome:
+def _await_object(context: Context, step: DrillStep, condition: Condition) -> StepOutcome:
     client = context.environment.cluster(step.cluster).client
     target = ObjectName.parse(client, condition.object, step.namespace or "default")
     goal = conditions.parse(condition.condition)
@@ -75,7 +75,7 @@ def _await_object(context: Context, step: Step, condition: Condition) -> StepOut
     return StepOutcome(f"{condition.object} after {text_of(step.timeout)}: {state}", Verdict.FAILED)
 
 
-def await_query(context: Context, step: Step, query: SteadyQuery) -> StepOutcome:
+def await_query(context: Context, step: DrillStep, query: SteadyQuery) -> StepOutcome:
     """Waits until a query of the monitoring holds. The step is inconclusive if the query ends without data."""
     start = clock.now()  # older samples may precede the fault
     has_data = False
@@ -94,7 +94,7 @@ def await_query(context: Context, step: Step, query: SteadyQuery) -> StepOutcome
     return StepOutcome(f"after {text_of(step.timeout)}: {state}", verdict)
 
 
-def switch(context: Context, step: Step, member: str) -> StepOutcome:
+def switch(context: Context, step: DrillStep, member: str) -> StepOutcome:
     """Makes ``member`` active through the failover mechanism. ``failback`` stands for the first member."""
     failover = context.environment.failover
     deadline = clock.Deadline(step.timeout)
@@ -137,7 +137,7 @@ def switch(context: Context, step: Step, member: str) -> StepOutcome:
     return StepOutcome(summary, Verdict.FAILED)
 
 
-def command(context: Context, step: Step, argv: list[str]) -> StepOutcome:
+def command(context: Context, step: DrillStep, argv: list[str]) -> StepOutcome:
     """Runs a command. Its output may contain secrets, so only the end is recorded, and only on failure."""
     env = dict(os.environ)
     if context.drill.clusters:  # never the operator's current context, which may be any cluster
@@ -172,7 +172,7 @@ def command(context: Context, step: Step, argv: list[str]) -> StepOutcome:
     return StepOutcome(summary, Verdict.FAILED)
 
 
-def notify(context: Context, step: Step, text: str, step_id: str) -> StepOutcome:
+def notify(context: Context, step: DrillStep, text: str, step_id: str) -> StepOutcome:
     """Sends a message to the drill's receivers. A failed delivery is recorded as a deviation."""
     deliveries = context.notify("step", step.name, text)
     failures = [delivery for delivery in deliveries if delivery.error]

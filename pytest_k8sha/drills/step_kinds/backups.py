@@ -26,7 +26,7 @@ from pytest_k8sha.faults.probes.outage import Fault
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.drills.spec import Restore, Snapshot, Step
+    from pytest_k8sha.drills.spec import DrillStep, Restore, Snapshot
 
 
 class DatastoreBackup(Protocol):
@@ -91,7 +91,7 @@ class Backups:
         self._context = context
         self._snapshots: dict[str, _Backup] = {}
 
-    def snapshot(self, step: Step, snapshot: Snapshot) -> StepOutcome:
+    def snapshot(self, step: DrillStep, snapshot: Snapshot) -> StepOutcome:
         """Takes a backup, and keeps it under its name for a later restore step."""
         cluster = self._context.environment.cluster(step.cluster)
         start = self._context.recorder.wall()
@@ -112,7 +112,7 @@ class Backups:
         )
         return replace(outcome, details=backup.details)
 
-    def restore(self, step: Step, source: Restore) -> StepOutcome:
+    def restore(self, step: DrillStep, source: Restore) -> StepOutcome:
         """Restores a backup. The recovery from the restore is measured like that from a fault.
 
         Without a ledger, the age of the backup counts as the data loss.

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.drills.context import Context, StepOutcome
-from pytest_k8sha.drills.spec import Location, SiteLoss, Step, step_id
+from pytest_k8sha.drills.spec import DrillStep, Location, SiteLoss, step_id
 from pytest_k8sha.faults.chaos.engine import Observation, Plan
 from pytest_k8sha.faults.chaos.engines.registry import engine_for
 from pytest_k8sha.faults.chaos.experiment import Blocked, Experiment, Phase
@@ -30,7 +30,7 @@ class ExperimentStep:
     measure its own cleanup as the recovery.
     """
 
-    def __init__(self, context: Context, step: Step, location: Location) -> None:
+    def __init__(self, context: Context, step: DrillStep, location: Location) -> None:
         self._context = context
         self._step = step
         self._location = location
@@ -166,7 +166,7 @@ class ExperimentStep:
 
 
 def external_fault(
-    context: Context, step: Step, location: Location, action: Callable[[], StepOutcome]
+    context: Context, step: DrillStep, location: Location, action: Callable[[], StepOutcome]
 ) -> StepOutcome:
     """Runs a step with ``event: fault``. Only a failed request proves that it had an effect."""
     fault = context.fault = Fault(step.name, clock.now())

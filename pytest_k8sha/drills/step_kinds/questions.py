@@ -7,18 +7,18 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.durations import text_of
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillFinding
-from pytest_k8sha.drills.checkpoint import Answer, Question
+from pytest_k8sha.drills.checkpoint import ManualAnswer, Question
 from pytest_k8sha.drills.context import Context, StepOutcome
 
 if TYPE_CHECKING:
     from datetime import datetime
 
-    from pytest_k8sha.drills.spec import Manual, Step
+    from pytest_k8sha.drills.spec import DrillStep, Manual
 
 _HOW_TO_ANSWER = "k8sha drill answer TEXT --name NAME [--finding TEXT OWNER DUE]"
 
 
-def ask(context: Context, step: Step, prompt: Manual, step_id: str) -> StepOutcome:
+def ask(context: Context, step: DrillStep, prompt: Manual, step_id: str) -> StepOutcome:
     """Asks a person, and waits for `k8sha drill answer`."""
     person = context.drill.spec.people.in_role(prompt.by)
     question = Question(step=step_id, text=prompt.question, person=person, expect=prompt.expect)
@@ -38,11 +38,13 @@ def ask(context: Context, step: Step, prompt: Manual, step_id: str) -> StepOutco
 def from_file(context: Context, prompt: Manual, step_id: str) -> StepOutcome:
     """Returns the outcome of an answer from the drill file. When it was given is unknown."""
     name = context.drill.spec.people.in_role(prompt.by) or prompt.answered_by
-    answer = Answer(text=prompt.answer.strip(), name=name.strip(), findings=prompt.findings)
+    answer = ManualAnswer(text=prompt.answer.strip(), name=name.strip(), findings=prompt.findings)
     return _outcome(prompt, answer, step_id, None)
 
 
-def _outcome(prompt: Manual, answer: Answer, step_id: str, time: datetime | None) -> StepOutcome:
+def _outcome(
+    prompt: Manual, answer: ManualAnswer, step_id: str, time: datetime | None
+) -> StepOutcome:
     findings = tuple(
         DrillFinding(subject=finding.text, step=step_id, **finding.model_dump())
         for finding in answer.findings

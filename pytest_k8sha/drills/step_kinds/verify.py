@@ -25,7 +25,7 @@ from pytest_k8sha.drills.context import Context, StepOutcome
 from pytest_k8sha.rules.judge import Judge
 
 if TYPE_CHECKING:
-    from pytest_k8sha.drills.spec import Step
+    from pytest_k8sha.drills.spec import DrillStep
 
 GRACE = 120.0
 """The grace period in seconds for an interrupted pytest to undo the faults of its checks."""
@@ -34,7 +34,7 @@ _RECORD = "record.jsonl"
 _OUTCOMES = "outcomes.jsonl"
 
 
-def verify(context: Context, step: Step, references: list[str]) -> StepOutcome:
+def verify(context: Context, step: DrillStep, references: list[str]) -> StepOutcome:
     """Runs the tests. The step passes only if all of them ran and passed, since a skipped test verifies nothing."""
     folder = context.environment.folder.private / nonce("verify")
     folder.mkdir(mode=0o700)
@@ -92,7 +92,7 @@ def _judge_tests(outcomes: Path) -> Judge:
     return judge
 
 
-def _command(context: Context, step: Step, references: list[str], folder: Path) -> list[str]:
+def _command(context: Context, step: DrillStep, references: list[str], folder: Path) -> list[str]:
     """Returns pytest's command line, and writes the files that it names into ``folder``."""
     drill = context.drill
     arguments = ["-q", "--tb=line"]

@@ -17,13 +17,13 @@ from pytest_k8sha.drills.step_kinds.workflow_engines import WorkflowStatus, sele
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.drills.spec import Location, Step, Workflow
+    from pytest_k8sha.drills.spec import DrillStep, Location, Workflow
 
 OBSERVATION = 10.0
 """Seconds that the step watches the service before and after the workflow, in addition to the request timeout."""
 
 
-def run(context: Context, step: Step, workflow: Workflow, location: Location) -> StepOutcome:
+def run(context: Context, step: DrillStep, workflow: Workflow, location: Location) -> StepOutcome:
     """Waits for the outage, runs the workflow to its end, and judges it by whether the service
     recovers.
     """

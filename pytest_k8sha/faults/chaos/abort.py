@@ -17,7 +17,7 @@ from pytest_k8sha.core.durations import SECONDS
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.number_text import parse_number
 from pytest_k8sha.faults.chaos.engine import Observation
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.faults.probes.windows import quantile
 
 if TYPE_CHECKING:
@@ -56,7 +56,9 @@ class Clause:
         """
         now = max((s.done or s.scheduled for s in samples), default=0.0)
         recent = [
-            s for s in samples if s.outcome is not Outcome.MISSED and s.done >= now - self.over
+            s
+            for s in samples
+            if s.outcome is not RequestOutcome.MISSED and s.done >= now - self.over
         ]
         if len(recent) < MIN_REQUESTS:
             reason = (

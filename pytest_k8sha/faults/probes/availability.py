@@ -36,7 +36,7 @@ from pytest_k8sha.faults.probes.outage import (
     Fault,
     Outage,
 )
-from pytest_k8sha.faults.probes.sample import Outcome, Sample, SampleFile, completed
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample, SampleFile, completed
 from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.faults.probes.windows import blind
 
@@ -350,7 +350,7 @@ class Probe:
 
     def _describe_last_sample(self) -> str:
         samples = self._file.samples if self._file else []
-        done = [sample for sample in samples if sample.outcome is not Outcome.MISSED]
+        done = [sample for sample in samples if sample.outcome is not RequestOutcome.MISSED]
         if not done:
             return "no request has completed yet"
 
@@ -438,7 +438,7 @@ def _as_missed(samples: list[Sample], numbers: set[int]) -> list[Sample]:
         if sample.k in numbers:
             detail = "the tunnel was slow or down"
             result.append(
-                Sample(sample.k, sample.scheduled, 0.0, 0.0, Outcome.MISSED, detail=detail)
+                Sample(sample.k, sample.scheduled, 0.0, 0.0, RequestOutcome.MISSED, detail=detail)
             )
         else:
             result.append(sample)
@@ -455,7 +455,7 @@ def _is_steady(streak: tuple[list[Sample], float]) -> bool:
 
 def _latest_successes(samples: Sequence[Sample], since: float) -> tuple[list[Sample], float]:
     """Returns the successes after the last failure, and the seconds that they must span to count as a recovery."""
-    sent = [s for s in samples if s.outcome is not Outcome.MISSED and s.sent >= since]
+    sent = [s for s in samples if s.outcome is not RequestOutcome.MISSED and s.sent >= since]
 
     # Ordered by send time, as in `Outage.recovery_of`: a frozen server responds late.
     failures = sorted(s.sent for s in sent if not s.ok)

@@ -13,7 +13,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.objective import Objective
 from pytest_k8sha.faults.probes.outage import Judgement, Outage
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
 
@@ -87,7 +87,7 @@ def _describe_failures(failures: Sequence[Sample], began: float) -> str:
     """Returns a text such as "from 1.0 s to 1.1 s: 2 refused"."""
     causes: Counter[str] = Counter()
     for sample in failures:
-        has_detail = sample.outcome in {Outcome.ERROR, Outcome.WRONG}
+        has_detail = sample.outcome in {RequestOutcome.ERROR, RequestOutcome.WRONG}
         causes[sample.detail if has_detail else str(sample.outcome)] += 1
 
     counts = ", ".join(f"{count} {cause}" for cause, count in causes.most_common(3))

@@ -15,7 +15,7 @@ from pydantic import Field, field_validator, model_validator
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.network import http_request
 from pytest_k8sha.core.network.http_auth import AuthSettings, HttpAuth
-from pytest_k8sha.core.plan_file import Part
+from pytest_k8sha.core.plan_file import PlanModel
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
@@ -142,7 +142,7 @@ class MetricSource:
 METRIC_SOURCES: ExtensionPoint[MetricSource] = ExtensionPoint("MetricSource", MetricSource)
 
 
-class MetricsServer(Part):
+class MetricsServer(PlanModel):
     """A server that answers queries."""
 
     url: str = Field(description="the base URL of its API")

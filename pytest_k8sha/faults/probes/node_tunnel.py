@@ -26,7 +26,7 @@ from pytest_k8sha.core.errors import ApiError, ImpactRefused, Inconclusive, Tran
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.faults.probes.node_ports import entrance
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.rules.workloads.networking.service_frontends import PATH
 
@@ -168,13 +168,13 @@ class TunnelTarget(Target):
         delays = self.monitor.delays()
         lost = set()
         for sample in samples:
-            if sample.outcome in {Outcome.OK, Outcome.MISSED}:
+            if sample.outcome in {RequestOutcome.OK, RequestOutcome.MISSED}:
                 continue
 
             # If the tunnel breaks during a request, only the next connection shows it, up to a second later.
             seconds = range(int(sample.sent), int(sample.done) + 2)
             delay = max(delays.get(second, 0.0) for second in seconds)
             was_slow = delay > _TOLERATED_DELAY * (sample.done - sample.sent)
-            if math.isinf(delay) or (was_slow and sample.outcome is Outcome.TIMEOUT):
+            if math.isinf(delay) or (was_slow and sample.outcome is RequestOutcome.TIMEOUT):
                 lost.add(sample.k)
         return lost

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ConnectionDisabled
 from pytest_k8sha.faults.probes.clients.protocols import Result, failure
-from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.sample import RequestOutcome
 from pytest_k8sha.faults.probes.sender import client_for
 
 TIMEOUT = 10.0
@@ -32,7 +32,7 @@ class Replies(list[Reply]):
     def worst(self) -> Result:
         """The first failed result, or else the last result."""
         return next(
-            (reply.result for reply in self if reply.result.outcome is not Outcome.OK),
+            (reply.result for reply in self if reply.result.outcome is not RequestOutcome.OK),
             self[-1].result,
         )
 

@@ -21,7 +21,7 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.probes.interval import Interval, worst
 from pytest_k8sha.faults.probes.objective import TIMES, Clause, Objective
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.faults.probes.windows import Course, Window, blind, course, quantile
 
 MISSED_ALLOWED = 0.1
@@ -73,7 +73,7 @@ class SteadyErrors:
     @classmethod
     def before(cls, samples: Sequence[Sample], moment: float) -> SteadyErrors | None:
         """Returns the errors among the last requests that completed before ``moment``; None if there are none."""
-        earlier = [s for s in samples if s.outcome is not Outcome.MISSED and s.done < moment]
+        earlier = [s for s in samples if s.outcome is not RequestOutcome.MISSED and s.done < moment]
         baseline = earlier[-WINDOW:]
         failures = [sample for sample in baseline if not sample.ok]
         if not failures:
@@ -83,7 +83,7 @@ class SteadyErrors:
     def explain(self, samples: Sequence[Sample]) -> bool:
         """Returns whether the baseline errors explain the failures in ``samples``: both their share and their longest
         run, since a short outage hardly raises the share in a long trial."""
-        results = [sample.ok for sample in samples if sample.outcome is not Outcome.MISSED]
+        results = [sample.ok for sample in samples if sample.outcome is not RequestOutcome.MISSED]
         longest_run = max((len(list(group)) for ok, group in groupby(results) if not ok), default=0)
         by_share = self._p_value(len(results), results.count(False))
         # The run could have begun at any sample, so its chance is multiplied by their number.
@@ -181,7 +181,7 @@ class Outage:
         return self._unless_broken(self._course.total)
 
     @cached_property
-    def outcomes(self) -> Counter[Outcome]:
+    def outcomes(self) -> Counter[RequestOutcome]:
         return Counter(sample.outcome for sample in self.samples)
 
     @cached_property
@@ -192,7 +192,7 @@ class Outage:
     @property
     def missed(self) -> int:
         """The number of samples that this machine did not send in time. They are neither successes nor failures."""
-        return self.outcomes[Outcome.MISSED]
+        return self.outcomes[RequestOutcome.MISSED]
 
     @property
     def sent(self) -> int:
@@ -200,17 +200,19 @@ class Outage:
 
     @property
     def failed(self) -> int:
-        return self.sent - self.outcomes[Outcome.OK]
+        return self.sent - self.outcomes[RequestOutcome.OK]
 
     @property
     def failures(self) -> list[Sample]:
         """The requests that failed."""
-        return [s for s in self.samples if s.outcome not in {Outcome.OK, Outcome.MISSED}]
+        return [
+            s for s in self.samples if s.outcome not in {RequestOutcome.OK, RequestOutcome.MISSED}
+        ]
 
     @property
     def never_up(self) -> bool:
         """Whether no request succeeded, so that no outage can be measured."""
-        return not self.outcomes[Outcome.OK]
+        return not self.outcomes[RequestOutcome.OK]
 
     @cached_property
     def counted(self) -> Outage:
@@ -235,7 +237,9 @@ class Outage:
     @cached_property
     def _latencies(self) -> tuple[list[float], list[float]]:
         """The sorted lower bounds and upper bounds of the latencies, in seconds."""
-        sent = [sample for sample in self.counted.samples if sample.outcome is not Outcome.MISSED]
+        sent = [
+            sample for sample in self.counted.samples if sample.outcome is not RequestOutcome.MISSED
+        ]
         # A request that failed was never answered, however quickly it was refused.
         failed = [math.inf for sample in sent if not sample.ok]
         lower = [0.0 if self.relayed else sample.done - sample.sent for sample in sent if sample.ok]
@@ -294,7 +298,9 @@ class Outage:
         )
         # The fault may also break a request that was in flight when it began.
         affected = [
-            s for s in self.samples if s.outcome is not Outcome.MISSED and s.done >= fault.start
+            s
+            for s in self.samples
+            if s.outcome is not RequestOutcome.MISSED and s.done >= fault.start
         ]
         failures = [s for s in affected if not s.ok and s.sent < next_fault_at]
         lo = 0.0
@@ -416,7 +422,8 @@ class Outage:
     def _unmeasured_fault(self) -> str:
         """Describes a fault that was not measured because no request followed it; empty if there is none."""
         last = max(
-            (s.sent for s in self.samples if s.outcome is not Outcome.MISSED), default=-math.inf
+            (s.sent for s in self.samples if s.outcome is not RequestOutcome.MISSED),
+            default=-math.inf,
         )
         names = [f.name for f in self.faults if last < (f.start if f.end is None else f.end)]
         if not names:
@@ -442,7 +449,9 @@ class Outage:
             # A fault's errors are concentrated in time, and may have fallen into this gap. So the clause must also
             # pass if every missed sample had failed.
             worst_case = [
-                s._replace(outcome=Outcome.TIMEOUT) if s.outcome is Outcome.MISSED else s
+                s._replace(outcome=RequestOutcome.TIMEOUT)
+                if s.outcome is RequestOutcome.MISSED
+                else s
                 for s in counted.samples
             ]
             if clause.judge(Outage(worst_case).figure(clause)) is not Verdict.PASSED:

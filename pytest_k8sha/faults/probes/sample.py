@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 
-class Outcome(StrEnum):
+class RequestOutcome(StrEnum):
     """The result of one request. Every value except ``ok`` and ``missed`` is a failure of the target."""
 
     OK = "ok"
@@ -32,7 +32,7 @@ class Outcome(StrEnum):
     """This machine did not send the request in time. It counts as neither a success nor a failure."""
 
 
-_OUTCOMES = {str(outcome): outcome for outcome in Outcome}
+_OUTCOMES = {str(outcome): outcome for outcome in RequestOutcome}
 
 
 class Sample(NamedTuple):
@@ -45,7 +45,7 @@ class Sample(NamedTuple):
     scheduled: float
     sent: float
     done: float
-    outcome: Outcome
+    outcome: RequestOutcome
     nonce: str = ""
     instance: str = ""
     """The instance that responded, if it named itself."""
@@ -53,7 +53,7 @@ class Sample(NamedTuple):
 
     @property
     def ok(self) -> bool:
-        return self.outcome is Outcome.OK
+        return self.outcome is RequestOutcome.OK
 
 
 def completed(samples: Iterable[Sample], first: int) -> list[Sample]:
@@ -62,12 +62,12 @@ def completed(samples: Iterable[Sample], first: int) -> list[Sample]:
     return [
         s
         for number, s in enumerate(ordered, first)
-        if s.k == number and s.outcome is not Outcome.MISSED
+        if s.k == number and s.outcome is not RequestOutcome.MISSED
     ]
 
 
 @dataclass(frozen=True)
-class Answer:
+class ProbeResponse:
     """The response that is passed to a target's ``parse``. The body is truncated to 8,192 characters."""
 
     status: int
@@ -84,7 +84,7 @@ class SampleFile:
     """
 
     path: Path
-    parse: Callable[[Answer], str | None] | None = None
+    parse: Callable[[ProbeResponse], str | None] | None = None
     head: dict[str, Any] = field(default_factory=dict)
     samples: list[Sample] = field(default_factory=list)
     end: str = ""
@@ -135,15 +135,17 @@ class SampleFile:
             return sample
 
         try:
-            instance = self.parse(Answer(raw["status"], raw["headers"], raw["body"]))
+            instance = self.parse(ProbeResponse(raw["status"], raw["headers"], raw["body"]))
         except (ValueError, KeyError, TypeError) as error:
             return sample._replace(
-                outcome=Outcome.WRONG, detail=f"the parser raised {type(error).__name__}: {error}"
+                outcome=RequestOutcome.WRONG,
+                detail=f"the parser raised {type(error).__name__}: {error}",
             )
 
         if instance is None:
             return sample._replace(
-                outcome=Outcome.WRONG, detail=sample.detail or "the parser rejects the response"
+                outcome=RequestOutcome.WRONG,
+                detail=sample.detail or "the parser rejects the response",
             )
 
         return sample._replace(instance=instance)

@@ -34,7 +34,7 @@ from pytest_k8sha.faults.probes.clients.protocols import (
     TcpClient,
     failure,
 )
-from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.sample import RequestOutcome
 
 OWNER_GONE = "owner gone"
 HEAD_START = 0.02
@@ -60,7 +60,7 @@ class WithStandby:
         with suppress(OSError):  # TimeoutError is one
             async with asyncio.timeout(self._order["timeout"] / 2):
                 result = await self._primary.send(nonce)
-            if result.outcome is not Outcome.RESET:
+            if result.outcome is not RequestOutcome.RESET:
                 return replace(result, instance=self._order["cluster"])
 
         return replace(await self._standby.send(nonce), instance=self._order["standby"]["cluster"])
@@ -229,7 +229,16 @@ class Sender:
 
     def _missed(self, k: int, scheduled: float, now: float) -> None:
         self._out.write(
-            [k, scheduled, 0, 0, Outcome.MISSED, "", "", f"{(now - scheduled) * 1000:.1f} ms late"]
+            [
+                k,
+                scheduled,
+                0,
+                0,
+                RequestOutcome.MISSED,
+                "",
+                "",
+                f"{(now - scheduled) * 1000:.1f} ms late",
+            ]
         )
 
     async def _sample(self, k: int, scheduled: float) -> None:
@@ -248,12 +257,14 @@ class Sender:
 
         done = clock.now()
         lateness = done - sent - self._timeout
-        if result.outcome is Outcome.TIMEOUT and lateness > self._max_lateness:
+        if result.outcome is RequestOutcome.TIMEOUT and lateness > self._max_lateness:
             # This process woke late, and the response may have been waiting.
-            result = Result(Outcome.MISSED, detail=f"{lateness * 1000:.1f} ms late to time out")
+            result = Result(
+                RequestOutcome.MISSED, detail=f"{lateness * 1000:.1f} ms late to time out"
+            )
 
-        if result.outcome is Outcome.MISSED:
-            self._out.write([k, scheduled, 0, 0, Outcome.MISSED, "", "", result.detail])
+        if result.outcome is RequestOutcome.MISSED:
+            self._out.write([k, scheduled, 0, 0, RequestOutcome.MISSED, "", "", result.detail])
             return
 
         line = [k, scheduled, sent, done, result.outcome, nonce, result.instance, result.detail]

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.faults.probes.windows import quantile
 
 if TYPE_CHECKING:
@@ -197,7 +197,7 @@ def _strip(
     missed = [0] * count
     for sample in samples:
         step_index = min(count - 1, max(0, int((sample.scheduled - began) / step)))
-        if sample.outcome is Outcome.MISSED:
+        if sample.outcome is RequestOutcome.MISSED:
             missed[step_index] += 1
         elif sample.ok:
             latencies[step_index].append((sample.done - sample.sent) * 1000)

@@ -13,7 +13,7 @@ from urllib.parse import SplitResult, parse_qs, urlsplit
 from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
-    from pytest_k8sha.faults.probes.sample import Answer, Sample
+    from pytest_k8sha.faults.probes.sample import ProbeResponse, Sample
 
 NONCE = "{nonce}"
 """A placeholder for a value unique to each request, in the URL, the headers, ``send`` and ``expect``."""
@@ -63,7 +63,7 @@ class Target:
     """The data to send to a ``tcp`` target after connecting. Without it, only the connection is tested."""
     ca: Path | None = None
     verify: bool = True
-    parse: Callable[[Answer], str | None] | None = None
+    parse: Callable[[ProbeResponse], str | None] | None = None
     fresh: bool = False
     keep_alive: bool = False
     """HTTP: all requests use the connection that the first one opened, and fail once it has closed. This measures how a

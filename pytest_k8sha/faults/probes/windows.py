@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from itertools import accumulate, groupby
 
 from pytest_k8sha.faults.probes.interval import Interval, covered
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 
 BLIND = 1.0
 """Consecutive missed samples over this many seconds may hide an outage. A shorter gap hides no more than a slower probe
@@ -33,7 +33,7 @@ class Window:
     start: Interval
     end: Interval
     failures: int
-    outcomes: Counter[Outcome] = field(default_factory=Counter)
+    outcomes: Counter[RequestOutcome] = field(default_factory=Counter)
     detail: str = ""
     """The detail of the first failure."""
 
@@ -66,9 +66,9 @@ def course(samples: Sequence[Sample]) -> Course:
     one was sent and ends before the next completed; the longest such span is the probe's resolution.
     """
     answered = sorted(
-        (s for s in samples if s.outcome is not Outcome.MISSED), key=lambda s: (s.sent, s.k)
+        (s for s in samples if s.outcome is not RequestOutcome.MISSED), key=lambda s: (s.sent, s.k)
     )
-    successes = [s for s in answered if s.outcome is Outcome.OK]
+    successes = [s for s in answered if s.outcome is RequestOutcome.OK]
     # For each success: the earliest end of any that was sent after it.
     earliest = list(accumulate((s.done for s in reversed(successes)), min))[::-1]
     sent = [s.sent for s in successes]
@@ -128,7 +128,7 @@ def _gaps(
     # The times of the missed samples, by the index of the next success.
     missed: dict[int, list[float]] = {}
     for sample in samples:
-        if sample.outcome is Outcome.MISSED:
+        if sample.outcome is RequestOutcome.MISSED:
             missed.setdefault(bisect_right(sent, sample.scheduled), []).append(sample.scheduled)
 
     for index, moments in missed.items():
@@ -153,12 +153,14 @@ def blind(
     seconds, which may hide an outage; minus infinity if there is none. A shorter gap hides no more than a slower probe
     would."""
     missed = [
-        s.scheduled for s in samples if s.outcome is Outcome.MISSED and since <= s.scheduled < until
+        s.scheduled
+        for s in samples
+        if s.outcome is RequestOutcome.MISSED and since <= s.scheduled < until
     ]
     if not missed:
         return -math.inf
 
-    sent = sorted(s.sent for s in samples if s.outcome is not Outcome.MISSED)
+    sent = sorted(s.sent for s in samples if s.outcome is not RequestOutcome.MISSED)
     for moment in sorted(missed, reverse=True):
         index = bisect_right(sent, moment)
         gap_start = max(since, sent[index - 1]) if index else since

@@ -15,7 +15,7 @@ from pytest_k8sha.core.kubernetes.ports import target_port_number
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes import one_shot
 from pytest_k8sha.faults.probes.clients.grpc_client import status_of
-from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.sample import RequestOutcome
 from pytest_k8sha.faults.probes.target import HEALTH_CHECK, Target
 
 if TYPE_CHECKING:
@@ -77,7 +77,7 @@ def choose(http: Target, grpc: Target, *, timeout: float, settle: float) -> Targ
         grpc_status = status_of(_ask(grpc, timeout))
         if names_method and grpc_status not in {"", "UNIMPLEMENTED"}:
             return grpc
-        if _ask(http, timeout).outcome is Outcome.OK:
+        if _ask(http, timeout).outcome is RequestOutcome.OK:
             return http
         return grpc if grpc_status else None
 
@@ -113,10 +113,10 @@ def remedy(target: Target, *, is_service: bool, timeout: float) -> str:
 
 def _remedy_for_call(result: Result, *, is_health_check: bool) -> str:
     status = status_of(result)
-    if not status or result.outcome is Outcome.OK:
+    if not status or result.outcome is RequestOutcome.OK:
         return ""
 
-    if result.outcome is Outcome.WRONG:
+    if result.outcome is RequestOutcome.WRONG:
         return "leave out `expect`, or give a text that the serialized response contains"
     if status in {"UNAUTHENTICATED", "PERMISSION_DENIED"}:
         return 'pass credentials as metadata, such as headers={"authorization": "Bearer …"}'

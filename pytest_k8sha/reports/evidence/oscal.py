@@ -23,7 +23,7 @@ from pytest_k8sha.reports import labels
 from pytest_k8sha.reports.drill import DrillReport
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult, Step
+    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult, StepEntry
     from pytest_k8sha.reports.controls import ControlMapping
     from pytest_k8sha.reports.model import ReportModel, Result
 
@@ -238,7 +238,7 @@ class _Assessment:
             plan["tasks"] = [self._task(step) for step in self.drill.steps.values()]
         return {"assessment-plan": plan}
 
-    def _task(self, step: Step) -> _Json:
+    def _task(self, step: StepEntry) -> _Json:
         return {
             "uuid": self._uuid("task", step.id),
             "type": "action",

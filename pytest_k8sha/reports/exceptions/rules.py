@@ -23,7 +23,7 @@ from pydantic import (
     model_validator,
 )
 
-from pytest_k8sha.core.plan_file import Date, Part
+from pytest_k8sha.core.plan_file import Date, PlanModel
 from pytest_k8sha.core.yaml_io import models
 from pytest_k8sha.reports import chart_versions, connections, legacy_findings
 from pytest_k8sha.reports.comparison import narrowing
@@ -58,7 +58,7 @@ _Optional = Annotated[_T, Field(exclude_if=operator.not_)]
 """A field that is omitted from the output while it is empty."""
 
 
-class FindingPattern(Part):
+class FindingPattern(PlanModel):
     """The keys that identify a finding."""
 
     check: str = Field("", description="the check's id, such as AVL-PDB-001")
@@ -303,7 +303,7 @@ def legacy_patterns(subject: str) -> list[re.Pattern[str]]:
     return [_pattern(name) for name in legacy_findings.names(subject)]
 
 
-class ExceptionsFile(Part):
+class ExceptionsFile(PlanModel):
     """The file."""
 
     exceptions: Annotated[

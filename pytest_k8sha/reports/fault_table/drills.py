@@ -16,7 +16,7 @@ from pytest_k8sha.reports import legacy_findings
 from pytest_k8sha.reports.fault_table.evidence import Evidence, Ref, limits
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult, Step
+    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult, StepEntry
 
 _KINDS = {"deployment": "Deployment", "statefulset": "StatefulSet"}
 _POD_LOSSES = (
@@ -64,7 +64,7 @@ def evidence(
         yield facts, workload, Evidence(fault, passed, time, source, drill.id, detail, sufficient)
 
 
-def _cluster_of(drill: DrillResult, step: Step) -> str:
+def _cluster_of(drill: DrillResult, step: StepEntry) -> str:
     """Returns the cluster that a step proves something for. For a restore, that is the one that was backed up."""
     if step.kind != "restore":
         return step.cluster
@@ -72,7 +72,7 @@ def _cluster_of(drill: DrillResult, step: Step) -> str:
     return next(backed_up, "") or step.cluster
 
 
-def _affected_service(drill: DrillResult, step: Step, fault: str) -> bool:
+def _affected_service(drill: DrillResult, step: StepEntry, fault: str) -> bool:
     """A node may have had no pod of the workload. Only the probe shows that its loss affected the service."""
     if fault in {"pod", "dependency"}:
         return True
@@ -85,7 +85,7 @@ def _affected_service(drill: DrillResult, step: Step, fault: str) -> bool:
     return step.name in causes
 
 
-def _fault(step: Step, declared: Mapping[str, Any], workload: Ref) -> tuple[str, str]:
+def _fault(step: StepEntry, declared: Mapping[str, Any], workload: Ref) -> tuple[str, str]:
     """Returns the column of a step, and the limits of its proof. The column is empty if the step has none."""
     if step.kind == "restore":
         if declared and declared.get("namespace", "") in {"", workload.namespace}:

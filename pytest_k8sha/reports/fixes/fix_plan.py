@@ -76,7 +76,7 @@ def can_be_printed(command: str) -> bool:
 
 
 @dataclass
-class Step:
+class FixStep:
     """The fix of one problem or of one workload. ``changes`` omits those that an earlier step makes."""
 
     number: int
@@ -98,7 +98,7 @@ class Step:
 class Plan:
     """The fixes of some problems, in the order in which to apply them, and the problems that have none."""
 
-    steps: list[Step] = field(default_factory=list)
+    steps: list[FixStep] = field(default_factory=list)
     decisions: list[Problem] = field(default_factory=list)
 
     @property
@@ -117,7 +117,7 @@ def plan(problems: Iterable[Problem], model: ReportModel, context: str = "") -> 
         target = Target.of(model, problem.cluster)
         target = Target(target.name, context, uid=target.uid) if context else target
         warnings = fix_text.warnings(fix)
-        step = Step(len(result.steps) + 1, problem, target, fix.summary, [], warnings, members)
+        step = FixStep(len(result.steps) + 1, problem, target, fix.summary, [], warnings, members)
         step.is_blocked = bool(fix_text.redaction_warnings(fix))
         for change in fix.changes:
             planned = earlier.get(_key(problem, change), [])
@@ -142,8 +142,8 @@ def plan(problems: Iterable[Problem], model: ReportModel, context: str = "") -> 
     return result
 
 
-def _choose_direct_changes(step: Step) -> None:
-    """Sets `Step.direct` to the changes of objects that no tool manages, except those that must wait for another."""
+def _choose_direct_changes(step: FixStep) -> None:
+    """Sets `FixStep.direct` to the changes of objects that no tool manages, except those that must wait for another."""
     deferred: list[Change] = []
     for change in step.changes:
         awaited = next((other for other in deferred if _must_follow(other, change)), None)
@@ -212,7 +212,7 @@ def _yaml(change: Change) -> str:
     return fix_text.as_kustomize(change) or fix_text.as_yaml(change)
 
 
-def _titles(step: Step) -> list[str]:
+def _titles(step: FixStep) -> list[str]:
     return [f"{problem.title} [{problem.id}]" for problem in step.problems or [step.problem]]
 
 
@@ -221,7 +221,7 @@ def comment(text: str) -> list[str]:
     return [f"# {line[2:]}" for line in wrap(text, "  ")]
 
 
-def step_lines(step: Step, *, exits: bool = False) -> Iterator[str]:
+def step_lines(step: FixStep, *, exits: bool = False) -> Iterator[str]:
     """Yields a step as lines of a shell script: everything except the commands to run is a comment. If it ``exits``,
     a failed rollout ends the shell."""
     for title in _titles(step):
@@ -229,7 +229,7 @@ def step_lines(step: Step, *, exits: bool = False) -> Iterator[str]:
     yield from change_lines(step, exits=exits)
 
 
-def change_lines(step: Step, *, exits: bool = False) -> Iterator[str]:
+def change_lines(step: FixStep, *, exits: bool = False) -> Iterator[str]:
     """Like `step_lines`, without the title of the problem."""
     yield from comment(f"On {step.target}: {step.summary}")
     # Each distinct outcome is printed once, with the id of the first problem that has it.
@@ -275,7 +275,7 @@ def change_lines(step: Step, *, exits: bool = False) -> Iterator[str]:
             yield f"{wait} || {_abort(_undo(step, change))}" if exits else wait
 
 
-def _undo(step: Step, change: Change) -> str:
+def _undo(step: FixStep, change: Change) -> str:
     """Returns the message for a rollout that did not finish, with the command that reverts it."""
     # A StatefulSet waits for its broken pod to become ready, even after its template is reverted.
     stuck = ", and then delete its pod that is not ready" if change.kind == "StatefulSet" else ""
@@ -340,7 +340,7 @@ def unique_name(text: str, taken: set[str]) -> str:
     return name
 
 
-def _yaml_files(target: Target, steps: Iterable[Step]) -> Iterator[tuple[str, str]]:
+def _yaml_files(target: Target, steps: Iterable[FixStep]) -> Iterator[tuple[str, str]]:
     """Yields the name and the content of a file for each change that has a body. The names sort in this order."""
     changes = []
     for step in steps:
@@ -370,7 +370,7 @@ def _file_ending(change: Change) -> str:
     return "patch.yaml" if change.action == "patch" else "yaml"
 
 
-def _script(target: Target, steps: Iterable[Step]) -> Iterator[str]:
+def _script(target: Target, steps: Iterable[FixStep]) -> Iterator[str]:
     """Yields the lines of the script for one cluster."""
     yield "#!/bin/sh"
     yield from comment(

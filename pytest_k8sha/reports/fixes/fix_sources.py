@@ -14,7 +14,7 @@ from pytest_k8sha.reports.fixes import fix_plan, fix_text
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.fix import Change
-    from pytest_k8sha.reports.fixes.fix_plan import Plan, Step, Target
+    from pytest_k8sha.reports.fixes.fix_plan import FixStep, Plan, Target
 
 PATCHES = "patches.yaml"
 
@@ -46,14 +46,14 @@ def folders(plan: Plan) -> list[SourceFolder]:
     return result
 
 
-def _sources(steps: Sequence[Step]) -> list[str]:
+def _sources(steps: Sequence[FixStep]) -> list[str]:
     sources = []
     for step in steps:
         sources += [change.managed_by for change in step.changes if change.managed_by]
     return list(dict.fromkeys(sources))
 
 
-def _changes_of(source: str, steps: Sequence[Step]) -> tuple[list[Change], list[int]]:
+def _changes_of(source: str, steps: Sequence[FixStep]) -> tuple[list[Change], list[int]]:
     """Returns the changes to a source that can be applied together, and the numbers of the steps that cannot."""
     changes: list[Change] = []
     left_out = []

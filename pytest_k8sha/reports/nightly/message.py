@@ -24,12 +24,12 @@ from pytest_k8sha.reports.nightly import forecasts
 from pytest_k8sha.reports.nightly.baseline import problem_ids
 from pytest_k8sha.reports.not_checked.missing_rights import missing_right, open_question
 from pytest_k8sha.reports.problems import Problem, TodoItem, problems, todo_list
-from pytest_k8sha.reports.screen import Part, cut, fit, listing, rows
+from pytest_k8sha.reports.screen import ScreenSection, cut, fit, listing, rows
 from pytest_k8sha.reports.terminal import Overview, reference
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import Result
-    from pytest_k8sha.reports.nightly.outcome import Outcome
+    from pytest_k8sha.reports.nightly.outcome import NightOutcome
 
 SHOWN = 4
 """The maximum number of entries of the to-do list in a notification, and of problems for each."""
@@ -68,7 +68,7 @@ _PROBLEM_FIELDS = (
 )
 
 
-def notification(outcome: Outcome, link: str = "") -> Notification:
+def notification(outcome: NightOutcome, link: str = "") -> Notification:
     """Returns the notification about the whole night, for the receivers that are not those of a team."""
     data = {**_data(outcome, outcome.new_of(), outcome.new_problems()), "lost": outcome.problems}
     return Notification(
@@ -76,7 +76,7 @@ def notification(outcome: Outcome, link: str = "") -> Notification:
     )
 
 
-def team_notification(outcome: Outcome, team: str, link: str = "") -> Notification:
+def team_notification(outcome: NightOutcome, team: str, link: str = "") -> Notification:
     """Returns the notification for the receiver of one team, with only its new problems."""
     new_problems = outcome.new_problems(team)
     new = outcome.new_of(team)
@@ -99,7 +99,7 @@ def team_notification(outcome: Outcome, team: str, link: str = "") -> Notificati
 
 
 def _data(
-    outcome: Outcome, findings: list[tuple[str, Offender]], new_problems: list[Problem]
+    outcome: NightOutcome, findings: list[tuple[str, Offender]], new_problems: list[Problem]
 ) -> dict[str, Any]:
     """Returns the data for webhooks. It has no patches, since they can quote the cluster's objects."""
     return {
@@ -122,12 +122,12 @@ def _problem_data(problem: Problem) -> dict[str, Any]:
     return data
 
 
-def _new_problems(outcome: Outcome, team: str = "") -> list[Problem]:
+def _new_problems(outcome: NightOutcome, team: str = "") -> list[Problem]:
     """Returns the new problems that a message lists. It only counts the suggestions."""
     return [problem for problem in outcome.new_problems(team) if not problem.suggestion]
 
 
-def _counts(outcome: Outcome, team: str = "") -> list[str]:
+def _counts(outcome: NightOutcome, team: str = "") -> list[str]:
     """Counts the new problems and the new suggestions, if there are any."""
     new_problems = _new_problems(outcome, team)
     counts = [_counted(new_problems)] if new_problems else []
@@ -140,7 +140,7 @@ def _counts(outcome: Outcome, team: str = "") -> list[str]:
     return counts
 
 
-def _suggestions(outcome: Outcome, arguments: str, team: str = "") -> list[str]:
+def _suggestions(outcome: NightOutcome, arguments: str, team: str = "") -> list[str]:
     """Returns the line that says how to list the suggestions. Empty if none is new."""
     if not outcome.new_suggestions(team):
         return []
@@ -160,7 +160,7 @@ def _counted(new_problems: list[Problem]) -> str:
     return f"{plural(len(new_problems), 'new problem')} ({counts})"
 
 
-def title(outcome: Outcome) -> str:
+def title(outcome: NightOutcome) -> str:
     """Returns one line that names the clusters, and counts what is new or went wrong."""
     changes = outcome.news.values()
     parts = _counts(outcome)
@@ -190,7 +190,7 @@ def title(outcome: Outcome) -> str:
     return f"k8sha on {listed(clusters, SHOWN)}: {text}"
 
 
-def lines(outcome: Outcome, limit: int | None = None) -> Iterator[str]:
+def lines(outcome: NightOutcome, limit: int | None = None) -> Iterator[str]:
     """Yields unchecked clusters, the to-do list of new problems, inconclusive checks, and the report's location."""
     yield from _first([f"ERROR {_short(error)}" for error in outcome.errors], limit, "error")
     yield from _first(_unchecked(outcome), limit, "cluster")
@@ -211,7 +211,7 @@ def lines(outcome: Outcome, limit: int | None = None) -> Iterator[str]:
     yield from _next_steps(outcome, new_problems)
 
 
-def screen(outcome: Outcome, arguments: str, closing: Sequence[str], limit: int) -> list[str]:
+def screen(outcome: NightOutcome, arguments: str, closing: Sequence[str], limit: int) -> list[str]:
     """Returns what changed and why the night fails, and then the result as `k8sha run` shows it, in ``limit`` rows.
     ``arguments`` select the night's records in other commands."""
     # On the first night everything is new, and the overview lists it.
@@ -221,17 +221,17 @@ def screen(outcome: Outcome, arguments: str, closing: Sequence[str], limit: int)
     gaps = f"k8sha findings --not-evaluated{arguments}"
     hidden = outcome.hidden(outcome.level)
     parts = [
-        Part([(0, [cut(title(outcome), 2)])]),
+        ScreenSection([(0, [cut(title(outcome), 2)])]),
         listing(_unchecked(outcome), gaps),
         listing(new_titles, f"k8sha findings{arguments}"),
         listing(hidden_findings.lines(hidden), "run with --details"),
-        Part([(1, hidden_findings.remedy(hidden))]),
+        ScreenSection([(1, hidden_findings.remedy(hidden))]),
         listing(forecasts.lines(outcome.model), "see the tables of the report"),
         listing(_without_verdict(outcome), gaps),
         listing(_known_causes(outcome), f"k8sha accept{arguments}"),
-        Part([(1, _suggestions(outcome, arguments) if _has_earlier(outcome) else [])]),
-        Part([(1, _how_to_accept(outcome, arguments))]),
-        Part([(0, [_totals(outcome), ""])]),
+        ScreenSection([(1, _suggestions(outcome, arguments) if _has_earlier(outcome) else [])]),
+        ScreenSection([(1, _how_to_accept(outcome, arguments))]),
+        ScreenSection([(0, [_totals(outcome), ""])]),
     ]
     changes = fit(parts, limit // 2)
     overview = Overview(
@@ -240,7 +240,7 @@ def screen(outcome: Outcome, arguments: str, closing: Sequence[str], limit: int)
     return [*changes, *overview.lines(limit - rows(changes))]
 
 
-def _how_to_accept(outcome: Outcome, arguments: str) -> list[str]:
+def _how_to_accept(outcome: NightOutcome, arguments: str) -> list[str]:
     """Returns the line with the command that accepts what fails the night. Empty if no exception can help."""
     if not outcome.fails(outcome.level) or outcome.problems:
         return []
@@ -262,13 +262,13 @@ def _how_to_accept(outcome: Outcome, arguments: str) -> list[str]:
     return []
 
 
-def _unchecked(outcome: Outcome) -> list[str]:
+def _unchecked(outcome: NightOutcome) -> list[str]:
     return [
         f"NOT CHECKED {cluster}: {_short(problem)}" for cluster, problem in outcome.problems.items()
     ]
 
 
-def _without_verdict(outcome: Outcome) -> list[str]:
+def _without_verdict(outcome: NightOutcome) -> list[str]:
     """Names the checks that have become inconclusive, and those with more findings than a record keeps."""
     reasons: dict[str, list[str]] = {}
     grown = []
@@ -298,7 +298,7 @@ def _unaccepted(subjects: Iterable[Offender]) -> str:
     return _short(f"{first.subject} ({first.id}){rest}: {first.seen}")
 
 
-def _known_causes(outcome: Outcome) -> list[str]:
+def _known_causes(outcome: NightOutcome) -> list[str]:
     """Names what fails the run, although it is not new."""
     if outcome.level == "new":
         return _expired_exceptions(outcome)
@@ -319,7 +319,7 @@ def _known_causes(outcome: Outcome) -> list[str]:
     return causes
 
 
-def _expired_exceptions(outcome: Outcome) -> list[str]:
+def _expired_exceptions(outcome: NightOutcome) -> list[str]:
     """Names the expired exceptions, except those that the entry of a new finding mentions."""
     if not outcome.exceptions:
         return []
@@ -347,7 +347,7 @@ def _why_it_fails(result: Result, *, foreign: bool) -> str:
 
 
 def _todo(
-    outcome: Outcome, new_problems: list[Problem], limit: int | None, team: str = ""
+    outcome: NightOutcome, new_problems: list[Problem], limit: int | None, team: str = ""
 ) -> list[str]:
     """Returns a text of several lines for each of the first entries of the to-do list, and counts the rest."""
     items = todo_list(new_problems)
@@ -364,7 +364,7 @@ def _todo(
 
 
 def _entry(
-    outcome: Outcome, item: TodoItem, new_ids: set[str], limit: int | None, team: str
+    outcome: NightOutcome, item: TodoItem, new_ids: set[str], limit: int | None, team: str
 ) -> Iterator[str]:
     """Yields the lines of one entry: its title, its first problems, the remedy, and the command to go on with."""
     expired = {}
@@ -413,7 +413,9 @@ def _team_option(team: str) -> commands.Options:
     return commands.Options(commands.argv("--team {}", team) if team else [])
 
 
-def _next_steps(outcome: Outcome, new_problems: list[Problem], team: str = "") -> Iterator[str]:
+def _next_steps(
+    outcome: NightOutcome, new_problems: list[Problem], team: str = ""
+) -> Iterator[str]:
     """Yields the commands that repeat the run on the reader's machine, and that accept the first problem."""
     if not new_problems:
         return
@@ -437,12 +439,12 @@ def _next_steps(outcome: Outcome, new_problems: list[Problem], team: str = "") -
         yield f"To accept a problem, after that run: {accept}"
 
 
-def _has_earlier(outcome: Outcome) -> bool:
+def _has_earlier(outcome: NightOutcome) -> bool:
     """Whether an earlier night gives a baseline for any of the clusters."""
     return any(outcome.night.baseline.of(cluster).night for cluster in outcome.changes)
 
 
-def _totals(outcome: Outcome, team: str = "") -> str:
+def _totals(outcome: NightOutcome, team: str = "") -> str:
     """Counts the problems of earlier nights, without suggestions. One is resolved when none of its findings is left."""
     if not _has_earlier(outcome):
         consequence = ", so every problem is new" if _new_problems(outcome, team) else ""

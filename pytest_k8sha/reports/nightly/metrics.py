@@ -25,7 +25,7 @@ from pytest_k8sha.reports.ownership.teams import team_names
 from pytest_k8sha.reports.problems import problems
 
 if TYPE_CHECKING:
-    from pytest_k8sha.reports.nightly.outcome import Outcome
+    from pytest_k8sha.reports.nightly.outcome import NightOutcome
 
 CONTENT_TYPE = {"Content-Type": "text/plain; version=0.0.4; charset=utf-8"}
 GAUGES = {
@@ -42,7 +42,9 @@ GAUGES = {
 }
 
 
-def publish(outcome: Outcome, textfile: Path, pushgateway: str | None, *, delivered: bool) -> str:
+def publish(
+    outcome: NightOutcome, textfile: Path, pushgateway: str | None, *, delivered: bool
+) -> str:
     """Writes the file atomically, as node_exporter requires, pushes it, and returns its text."""
     text = exposition(outcome, delivered=delivered)
     try:
@@ -53,7 +55,7 @@ def publish(outcome: Outcome, textfile: Path, pushgateway: str | None, *, delive
     return text
 
 
-def exposition(outcome: Outcome, *, delivered: bool) -> str:
+def exposition(outcome: NightOutcome, *, delivered: bool) -> str:
     """Returns the metrics in the text format. Includes zero counts, so that an alert resolves with its findings."""
     lines = {
         name: [f"# HELP {name} {text}", f"# TYPE {name} gauge"] for name, text in GAUGES.items()
@@ -69,7 +71,7 @@ def exposition(outcome: Outcome, *, delivered: bool) -> str:
 
 
 def _samples(
-    outcome: Outcome, cluster: str, *, delivered: bool
+    outcome: NightOutcome, cluster: str, *, delivered: bool
 ) -> Iterator[tuple[str, dict[str, str], float]]:
     """Yields the name, the labels and the value of each metric of a cluster."""
     model = outcome.models[cluster]
@@ -112,7 +114,7 @@ def _samples(
 
 
 def _team_samples(
-    outcome: Outcome, cluster: str, unresolved: list[Offender]
+    outcome: NightOutcome, cluster: str, unresolved: list[Offender]
 ) -> Iterator[tuple[str, dict[str, str], float]]:
     """Yields the numbers of open and of new problems, by team and severity, and that of suggestions by team."""
     model = outcome.models[cluster]

@@ -57,7 +57,7 @@ def _new_findings(by_cluster: dict[str, Changes]) -> list[tuple[str, Offender]]:
 
 
 @dataclass
-class Outcome:
+class NightOutcome:
     """The result of one night, compared with the baseline.
 
     ``model`` has all clusters; ``models`` and ``changes`` are by cluster.
@@ -84,7 +84,7 @@ class Outcome:
         records: dict[str, list[Path]],
         accepted: tuple[Path, list[Rule]] | None,
         selection: Selection | None = None,
-    ) -> Outcome:
+    ) -> NightOutcome:
         """Reads the records of each cluster, filters them, applies the exceptions, and compares with the baseline.
 
         Raises `UsageError` if all clusters were checked and none has a selected team or namespace.

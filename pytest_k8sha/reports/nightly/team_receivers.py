@@ -10,7 +10,7 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.notifications.delivery import Delivery, send
 from pytest_k8sha.core.notifications.receivers import Receiver, resolve
 from pytest_k8sha.reports.nightly import message
-from pytest_k8sha.reports.nightly.outcome import Outcome, team_folder
+from pytest_k8sha.reports.nightly.outcome import NightOutcome, team_folder
 
 _ASSIGNMENT = re.compile(r"([A-Za-z0-9][\w.-]*(?::[\w.-]+)?)=(.+)", re.DOTALL)
 """Splits ``TEAM=RECEIVER``. The name of the team may contain one colon."""
@@ -48,7 +48,7 @@ def read(assignments: Iterable[str]) -> dict[str, TeamReceivers]:
     return teams
 
 
-def notify(outcome: Outcome, team: str, entry: TeamReceivers, link: str) -> list[Delivery]:
+def notify(outcome: NightOutcome, team: str, entry: TeamReceivers, link: str) -> list[Delivery]:
     """Sends a team its new problems, if it has any. ``{team}`` in the link stands for the folder of its page."""
     errors = list(entry.errors)
     # A cluster that was not checked may have the team.

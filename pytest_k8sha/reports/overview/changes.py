@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.reports import summary
 from pytest_k8sha.reports.labels import listed, plural
 from pytest_k8sha.reports.overview.priorities import EXPLANATION, EXTRA, status
-from pytest_k8sha.reports.screen import Part, cut
+from pytest_k8sha.reports.screen import ScreenSection, cut
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.exceptions import Exceptions
     from pytest_k8sha.reports.model import ReportModel
 
 
-def changes(model: ReportModel, earlier: ReportModel | None) -> Iterator[Part]:
+def changes(model: ReportModel, earlier: ReportModel | None) -> Iterator[ScreenSection]:
     """Yields the counts of what changed since the earlier run, the doubts about them, and some examples."""
     if earlier is None:
         return
@@ -48,12 +48,12 @@ def changes(model: ReportModel, earlier: ReportModel | None) -> Iterator[Part]:
         examples.append(f"worse: {moved.name} of {moved.subject}: {moved.was}, now {moved.is_now}")
     for number, example in enumerate(examples):
         priority = EXPLANATION if number == 0 else EXTRA
-        yield Part([(priority, [cut(example, 1)])])
+        yield ScreenSection([(priority, [cut(example, 1)])])
 
 
-def accepted(exceptions: Exceptions | None) -> Iterator[Part]:
+def accepted(exceptions: Exceptions | None) -> Iterator[ScreenSection]:
     """Yields the count of accepted problems, and the first expired and unused exceptions."""
     if exceptions:
         first, *rest = summary.accepted(exceptions, 2)
         yield status(first)
-        yield from (Part([(EXTRA, [cut(line, 2)])]) for line in rest)
+        yield from (ScreenSection([(EXTRA, [cut(line, 2)])]) for line in rest)

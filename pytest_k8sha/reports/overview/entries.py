@@ -15,7 +15,7 @@ from pytest_k8sha.reports.labels import listed
 from pytest_k8sha.reports.overview import releases
 from pytest_k8sha.reports.overview.priorities import ENTRY, ESSENTIAL, EXPLANATION, EXTRA
 from pytest_k8sha.reports.problems.joining import EXPLAINED_BY
-from pytest_k8sha.reports.screen import Part, rows, wrap
+from pytest_k8sha.reports.screen import ScreenSection, rows, wrap
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import ReportModel
@@ -46,9 +46,9 @@ class Entries:
     arguments: str
     show_commands: bool
 
-    def parts(self, items: Sequence[TodoItem]) -> list[Part]:
+    def parts(self, items: Sequence[TodoItem]) -> list[ScreenSection]:
         """Returns the numbered entries. A heading is printed only above the first entry that has it."""
-        parts: list[Part] = []
+        parts: list[ScreenSection] = []
         for number, item in enumerate(items, 1):
             starts_group = number == 1 or items[number - 2].heading != item.heading
             heading = [item.heading.upper()] if starts_group else []
@@ -56,8 +56,8 @@ class Entries:
         return parts
 
     def _entry(
-        self, number: int, item: TodoItem, heading: list[str], previous: Part | None
-    ) -> Part:
+        self, number: int, item: TodoItem, heading: list[str], previous: ScreenSection | None
+    ) -> ScreenSection:
         """Returns an entry in its lengths: the title with the fix, then also the first finding."""
         title = item.title
         clusters = list(dict.fromkeys(p.cluster for p in item.problems if p.cluster))
@@ -85,7 +85,7 @@ class Entries:
             # Even the smallest screen names the most urgent problem.
             short = [*heading, *wrap(title, f"{number:>2}. ", limit=1, suffix=label)]
             versions.insert(0, (ESSENTIAL, short))
-        return Part(versions, previous)
+        return ScreenSection(versions, previous)
 
     def _replay(self, item: TodoItem) -> list[str]:
         """Returns the command that replays the only problem of an entry, or the one that lists those of all."""

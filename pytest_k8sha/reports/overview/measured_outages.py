@@ -6,7 +6,7 @@ from math import inf
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.reports.overview.priorities import ENTRY, EXPLANATION
-from pytest_k8sha.reports.screen import Part, cut
+from pytest_k8sha.reports.screen import ScreenSection, cut
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import ReportModel
@@ -15,11 +15,11 @@ OUTAGES = 20
 """The most measured outages that are listed."""
 
 
-def outages_part(model: ReportModel) -> Part:
+def outages_part(model: ReportModel) -> ScreenSection:
     """Returns the measured outages in two lengths: the longest outage, and up to `OUTAGES` of them."""
     lines = outages(model)
     if not lines:
-        return Part([])
+        return ScreenSection([])
 
     heading, *entries = lines
     versions = []
@@ -28,7 +28,7 @@ def outages_part(model: ReportModel) -> Part:
         if len(rest) > 1:  # a single one takes no more room than the line that counts it
             rest = [f"  and {len(rest):,} more in the report"]
         versions.append((priority, [heading, *entries[:count], *rest]))
-    return Part(versions)
+    return ScreenSection(versions)
 
 
 def outages(model: ReportModel) -> list[str]:

@@ -15,7 +15,7 @@ from pytest_k8sha.reports.labels import listed, plural
 from pytest_k8sha.reports.not_checked import gaps, missing_rights
 from pytest_k8sha.reports.overview import releases
 from pytest_k8sha.reports.overview.priorities import ESSENTIAL, EXPLANATION, EXTRA, status
-from pytest_k8sha.reports.screen import Part, cut, first_sentences, wrap
+from pytest_k8sha.reports.screen import ScreenSection, cut, first_sentences, wrap
 from pytest_k8sha.reports.threshold import is_open
 from pytest_k8sha.reports.whatif import answer
 
@@ -33,7 +33,9 @@ class Notices:
     model: ReportModel
     arguments: str = ""
 
-    def warnings(self, *, inconclusive_rows: int = 3, only_errors: bool = False) -> Iterator[Part]:
+    def warnings(
+        self, *, inconclusive_rows: int = 3, only_errors: bool = False
+    ) -> Iterator[ScreenSection]:
         """Yields why the list of problems may be wrong or incomplete, and what was left behind.
 
         With ``only_errors``, an inconclusive check is named only if it did not run to its end.
@@ -50,7 +52,7 @@ class Notices:
             rest = f" (and {further} more: see the report, or k8sha recover)" if further else ""
             yield status(leftovers[0], 3, suffix=rest)
 
-    def notes(self) -> Iterator[Part]:
+    def notes(self) -> Iterator[ScreenSection]:
         """Yields the first note of the run, such as how the tenants were found."""
         notes = [note for note in self.model.notes if note != self.model.filter_notice]
         if not notes:
@@ -62,9 +64,11 @@ class Notices:
             return
 
         short = first_sentences(text, 2, " (see the report)")
-        yield Part([(ESSENTIAL, [cut(short, 1)]), (EXPLANATION, [short]), (EXTRA, [cut(text, 4)])])
+        yield ScreenSection(
+            [(ESSENTIAL, [cut(short, 1)]), (EXPLANATION, [short]), (EXTRA, [cut(text, 4)])]
+        )
 
-    def _limits_of_run(self) -> Iterator[Part]:
+    def _limits_of_run(self) -> Iterator[ScreenSection]:
         """Yields what applies to all results: a filter, a copy, a damaged record, or a cluster that was not usable."""
         model = self.model
         for notice in (model.filter_notice, copies.notice(model)):
@@ -77,7 +81,7 @@ class Notices:
 
         for dependencies in model.dependencies.values():
             for notice in unobserved.notices(dependencies):
-                yield Part([(EXPLANATION, wrap(notice, limit=4))])
+                yield ScreenSection([(EXPLANATION, wrap(notice, limit=4))])
 
         reasons = gaps.unreliable(model)
         if reasons:
@@ -89,7 +93,7 @@ class Notices:
             count = plural(sum(cluster.unjudged for cluster in unusable), "check")
             yield status(f"could not use {names} ({count} not run): {unusable[0].problem}", 3)
 
-    def _inconclusive(self, limit: int, *, only_errors: bool) -> Iterator[Part]:
+    def _inconclusive(self, limit: int, *, only_errors: bool) -> Iterator[ScreenSection]:
         """Yields one line for the rehearsals that stopped, one for missing permissions, and one for the rest."""
         open_results = [result for result in self.model.results if is_open(result)]
         stopped = [r for r in open_results if r.check.startswith("AVL-WIF-") and not r.findings]
@@ -115,7 +119,7 @@ class Notices:
             subject = f"{first.name}{where}{_and_more(len(others) - 1)}"
             yield status(f"inconclusive: {subject}: {missing_rights.open_question(first)}", limit)
 
-    def _not_evaluated(self) -> Iterator[Part]:
+    def _not_evaluated(self) -> Iterator[ScreenSection]:
         """Yields the first five reasons why an expected verdict is missing. Only the first always gets a row."""
         for number, (reason, results) in enumerate(
             summary.by_reason(self._unexpectedly_not_evaluated())[:5]
@@ -125,9 +129,9 @@ class Notices:
             if number == 0:
                 yield status(text, 3)
             else:
-                yield Part([(EXPLANATION, [cut(text, 3)])])
+                yield ScreenSection([(EXPLANATION, [cut(text, 3)])])
 
-    def _not_rehearsed(self) -> Iterator[Part]:
+    def _not_rehearsed(self) -> Iterator[ScreenSection]:
         """Yields a line for the pods that a rehearsal skipped although they need attention."""
         if answer.is_whole_run(self.model):  # its answer lists them
             return

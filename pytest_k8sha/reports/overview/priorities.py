@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pytest_k8sha.reports.screen import Part, cut
+from pytest_k8sha.reports.screen import ScreenSection, cut
 
 ESSENTIAL = 0
 ENTRY = 1
@@ -11,6 +11,8 @@ EXTRA = 4
 """Leaves a priority free for the longer versions of a what-if answer."""
 
 
-def status(text: str, limit: int = 2, *, suffix: str = "") -> Part:
+def status(text: str, limit: int = 2, *, suffix: str = "") -> ScreenSection:
     """Returns a line that always gets one row, and up to ``limit`` if there is room."""
-    return Part([(ESSENTIAL, [cut(text, 1, suffix)]), (EXPLANATION, [cut(text, limit, suffix)])])
+    return ScreenSection(
+        [(ESSENTIAL, [cut(text, 1, suffix)]), (EXPLANATION, [cut(text, limit, suffix)])]
+    )

@@ -24,7 +24,7 @@ from pytest_k8sha.reports.problems.model import Consequence
 from pytest_k8sha.reports.problems.objects import problem_object
 
 
-class Member(NamedTuple):
+class ClassifiedFinding(NamedTuple):
     """A finding with its result. ``position`` is that of its row in the cause: the lowest shows the cause best."""
 
     position: int
@@ -37,7 +37,7 @@ class Classified(NamedTuple):
 
     ref: ObjectRef
     cause: Cause
-    member: Member
+    member: ClassifiedFinding
 
 
 def classify(model: ReportModel) -> list[Classified]:
@@ -53,13 +53,13 @@ def _classify_drills(model: ReportModel) -> Iterator[Classified]:
     for drill in model.failed_drills:
         ref = legacy_findings.parse_ref(drill.nodeid)
         for finding in of_result(drill, foreign=False):
-            yield Classified(ref, FAILED_DRILL, Member(0, finding, drill))
+            yield Classified(ref, FAILED_DRILL, ClassifiedFinding(0, finding, drill))
 
 
 def _classify_results(model: ReportModel) -> Iterator[Classified]:
     """Yields the failed findings of all results. Those that lack the binding of their problem come last."""
     bindings_of_user: dict[tuple[str, str], dict[str, ObjectRef]] = {}
-    without_binding: list[tuple[Cause, Member]] = []
+    without_binding: list[tuple[Cause, ClassifiedFinding]] = []
     for cause, member in _with_causes(model):
         ref = _object(cause, member)
         if ref is None:
@@ -84,7 +84,7 @@ def _classify_results(model: ReportModel) -> Iterator[Classified]:
         yield Classified(ref, cause, member)
 
 
-def _with_causes(model: ReportModel) -> Iterator[tuple[Cause, Member]]:
+def _with_causes(model: ReportModel) -> Iterator[tuple[Cause, ClassifiedFinding]]:
     """Yields the failed findings of all results, each with its cause."""
     foreign = foreign_clusters(model)
     for result in model.results:
@@ -92,23 +92,23 @@ def _with_causes(model: ReportModel) -> Iterator[tuple[Cause, Member]]:
         fallback = None
         for finding in of_result(result, foreign=result.cluster in foreign):
             if finding.call:
-                yield SEARCH_CAUSES[finding.code], Member(0, finding, result)
+                yield SEARCH_CAUSES[finding.code], ClassifiedFinding(0, finding, result)
                 continue
 
             if not result.check:
-                yield FAILED_TEST, Member(0, finding, result)
+                yield FAILED_TEST, ClassifiedFinding(0, finding, result)
                 continue
 
             row = table.find(finding)
             if row:
                 cause, position = row
-                yield cause, Member(position, finding, result)
+                yield cause, ClassifiedFinding(position, finding, result)
             else:
                 fallback = fallback or _unknown_cause(result)
-                yield fallback, Member(0, finding, result)
+                yield fallback, ClassifiedFinding(0, finding, result)
 
 
-def _object(cause: Cause, member: Member) -> ObjectRef | None:
+def _object(cause: Cause, member: ClassifiedFinding) -> ObjectRef | None:
     """Returns the object of a finding's problem. None if that is a binding, and the finding names none."""
     _, finding, result = member
     if not result.check and not finding.call:

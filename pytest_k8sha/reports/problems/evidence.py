@@ -15,7 +15,7 @@ from pytest_k8sha.reports.problems.cause_table import FALLBACK_PREFIX, Cause
 from pytest_k8sha.reports.problems.model import Consequence
 
 if TYPE_CHECKING:
-    from pytest_k8sha.reports.problems.classification import Member
+    from pytest_k8sha.reports.problems.classification import ClassifiedFinding
 
 _READ_ONLY = {"", str(Impact.OBSERVE)}
 """The impacts of checks that only read. A result of the linter has none."""
@@ -25,7 +25,7 @@ class Evidence(NamedTuple):
     """The findings of one cause."""
 
     cause: Cause
-    members: Sequence[Member]
+    members: Sequence[ClassifiedFinding]
 
 
 def has_consequence(root: Evidence, symptoms: Sequence[Evidence], *, is_critical: bool) -> bool:
@@ -49,7 +49,7 @@ def is_harmless(evidence: Evidence) -> bool:
     return all(member.finding.suggestion for member in evidence.members)
 
 
-def _shows_consequence(cause: Cause, member: Member, *, is_critical: bool) -> bool:
+def _shows_consequence(cause: Cause, member: ClassifiedFinding, *, is_critical: bool) -> bool:
     finding = member.finding
     if finding.suggestion:
         return False

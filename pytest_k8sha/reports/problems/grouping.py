@@ -29,7 +29,7 @@ from pytest_k8sha.reports.problems.cause_table import (
     Cause,
     cause_table,
 )
-from pytest_k8sha.reports.problems.classification import Member, classify
+from pytest_k8sha.reports.problems.classification import ClassifiedFinding, classify
 from pytest_k8sha.reports.problems.evidence import Evidence, is_harmless
 from pytest_k8sha.reports.problems.model import Consequence, Problem
 from pytest_k8sha.reports.problems.ranking import urgency
@@ -50,7 +50,7 @@ class _Group:
 
     ref: ObjectRef
     cause: Cause
-    members: list[Member] = field(default_factory=list)
+    members: list[ClassifiedFinding] = field(default_factory=list)
     symptoms: list[_Group] = field(default_factory=list)
 
     def with_symptoms(self) -> Iterator[_Group]:
@@ -130,7 +130,7 @@ def _roots(groups: dict[str, _Group], order: dict[str, int]) -> Iterable[_Group]
     return roots.values()
 
 
-def _evidence_order(cause: Cause, member: Member) -> tuple[int, bool, str, str]:
+def _evidence_order(cause: Cause, member: ClassifiedFinding) -> tuple[int, bool, str, str]:
     """Sorts the finding that shows a cause best to the front. Reports quote it as the evidence."""
     finding = member.finding
     # For example, a missing audit label of Pod Security says less than a missing enforce label.

@@ -13,7 +13,7 @@ from pytest_k8sha.reports.problems.model import Consequence
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.problems.cause_table import Cause
-    from pytest_k8sha.reports.problems.classification import Member
+    from pytest_k8sha.reports.problems.classification import ClassifiedFinding
 
 EXPLAINED = "explained"
 """The variant of a finding whose cause other objects prove, so that its remedy is the most specific."""
@@ -108,7 +108,7 @@ UNSPECIFIC = {"unhealthy-object", "recurring-warning"}
 _MANY_CAUSES = {"Deployment", "StatefulSet", "DaemonSet", "CronJob", "Job", "Pod", "Namespace"}
 
 
-def places(ref: ObjectRef, cause: Cause, members: Sequence[Member]) -> list[ObjectRef]:
+def places(ref: ObjectRef, cause: Cause, members: Sequence[ClassifiedFinding]) -> list[ObjectRef]:
     """Returns the objects whose problems may explain the findings of a symptom, the nearest first."""
     first, *others = (member.finding for member in members)
     if cause.name == "node-not-ready":

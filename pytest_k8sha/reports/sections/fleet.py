@@ -36,7 +36,7 @@ STATES: dict[str, str] = {
 
 
 @dataclass(frozen=True)
-class Member:
+class FleetRow:
     """One cluster. ``look`` is the verdict whose symbol stands for its state."""
 
     name: str
@@ -57,7 +57,7 @@ class FleetView:
 
     result: Result
     columns: list[str]
-    members: list[Member]
+    members: list[FleetRow]
     omitted: int
     kinds: list[str]
     rights: dict[str, list[str]]
@@ -86,11 +86,11 @@ def _has_overview(result: Result) -> bool:
     return bool(rows) and "state" in rows[0]
 
 
-def _member(row: dict[str, Any], columns: list[str]) -> Member:
+def _member(row: dict[str, Any], columns: list[str]) -> FleetRow:
     state = _cell(row, "state")
     cells = [_cell(row, column) for column in columns]
     remarks = _cell(row, "remarks").splitlines()
-    return Member(_cell(row, "cluster"), state, LOOKS.get(state), cells, remarks)
+    return FleetRow(_cell(row, "cluster"), state, LOOKS.get(state), cells, remarks)
 
 
 def _rights(rows: list[dict[str, Any]]) -> tuple[list[str], dict[str, list[str]]]:

@@ -1,7 +1,7 @@
 """The to-do list as the page shows it.
 
 The first problems of each entry are HTML, which needs no script. All problems are also in one JSON document, from which
-the page's script searches, filters and displays them. Both are made from the same `Part` tuples.
+the page's script searches, filters and displays them. Both are made from the same `ProblemParagraph` tuples.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ def cut(text: object, limit: int = TEXT_LIMIT) -> str:
     return min(full, short, key=len)  # the note may be longer than the text that it replaces
 
 
-class Part(NamedTuple):
+class ProblemParagraph(NamedTuple):
     """One labelled paragraph of a problem. ``kind`` is text, warning, code or finding. A finding's label is a check."""
 
     kind: str
@@ -62,7 +62,9 @@ class Part(NamedTuple):
 
 
 _NO_DETAILS = [
-    Part("text", "Details", "This page has no room for them. `k8sha explain ID` shows them.")
+    ProblemParagraph(
+        "text", "Details", "This page has no room for them. `k8sha explain ID` shows them."
+    )
 ]
 
 
@@ -72,7 +74,7 @@ class Row:
 
     problem: Problem
     label: str
-    parts: list[Part] = field(default_factory=lambda: _NO_DETAILS)
+    parts: list[ProblemParagraph] = field(default_factory=lambda: _NO_DETAILS)
 
 
 @dataclass
@@ -265,87 +267,99 @@ def _index_record(entry_number: int, row: Row, texts: _Texts) -> list[object]:
     return [entry_number, int(p.consequence), severity_rank(p.severity), has_patch, names]
 
 
-def _parts(row: Row, entry: Entry, target: Target, patches: dict[str, str]) -> Iterator[Part]:
+def _parts(
+    row: Row, entry: Entry, target: Target, patches: dict[str, str]
+) -> Iterator[ProblemParagraph]:
     """Yields what the problem's entry does not say already. ``patches`` caches YAML, which is slow to write."""
     problem = row.problem
     item = entry.item
     if item and problem.title != item.title:
-        yield Part("text", "Suggestion" if problem.suggestion else "Problem", cut(problem.title))
+        yield ProblemParagraph(
+            "text", "Suggestion" if problem.suggestion else "Problem", cut(problem.title)
+        )
     if problem.call:
-        yield Part("text", "Caller", cut(problem.object))
+        yield ProblemParagraph("text", "Caller", cut(problem.object))
         # Its end names the calls that had succeeded, so the usual limit is too short.
-        yield Part("text", "Observed", cut(problem.findings[0].seen, PATCH_LIMIT))
+        yield ProblemParagraph("text", "Observed", cut(problem.findings[0].seen, PATCH_LIMIT))
     if problem.dependents:
-        yield Part("text", "Dependents", cut(depend_on(problem.dependents, limit=10)), POSSIBLE)
+        yield ProblemParagraph(
+            "text", "Dependents", cut(depend_on(problem.dependents, limit=10)), POSSIBLE
+        )
     if problem.remedy and not (item and problem.remedy == item.remedy):
-        yield Part("text", "Remedy", cut(problem.remedy))
+        yield ProblemParagraph("text", "Remedy", cut(problem.remedy))
 
     yield from _patch_parts(problem, target, patches)
     if problem.call:
-        yield Part("code", "Replay", cut(problem.replay, PATCH_LIMIT))
+        yield ProblemParagraph("code", "Replay", cut(problem.replay, PATCH_LIMIT))
         yield from _test_parts(problem)
     else:
         yield from _finding_parts(problem)
-    yield Part("text", "First seen", cut(problem.since[:10]) or "not recorded")
+    yield ProblemParagraph("text", "First seen", cut(problem.since[:10]) or "not recorded")
 
 
-def _patch_parts(problem: Problem, target: Target, patches: dict[str, str]) -> Iterator[Part]:
+def _patch_parts(
+    problem: Problem, target: Target, patches: dict[str, str]
+) -> Iterator[ProblemParagraph]:
     """Yields the patch of a problem: its summary, its rehearsal, its warnings, its commands and its YAML."""
     if problem.no_fix_reason:
-        yield Part("text", "No patch", cut(problem.no_fix_reason, PATCH_LIMIT))
+        yield ProblemParagraph("text", "No patch", cut(problem.no_fix_reason, PATCH_LIMIT))
 
     fix = problem.fix
     if not fix:
         return
 
     label = "Partial patch" if fix_text.unresolved(problem) else "Patch"
-    yield Part("text", label, cut(fix.summary))
-    yield Part("text", "Rehearsal", cut(f"The patch was {problem.rehearsal}."))
+    yield ProblemParagraph("text", label, cut(fix.summary))
+    yield ProblemParagraph("text", "Rehearsal", cut(f"The patch was {problem.rehearsal}."))
     for warning in fix_text.warnings(fix):
-        yield Part("warning", "Warning", cut(warning))
+        yield ProblemParagraph("warning", "Warning", cut(warning))
 
     script = "\n".join(map(target.command, fix.changes))
     if len(script) > PATCH_LIMIT:
-        yield Part("text", "kubectl", "The patch is too long for this page. `k8sha fix` prints it.")
+        yield ProblemParagraph(
+            "text", "kubectl", "The patch is too long for this page. `k8sha fix` prints it."
+        )
         return
 
     note = f"for cluster {problem.cluster}" if problem.cluster else ""
-    yield Part("code", "kubectl", script, note)
+    yield ProblemParagraph("code", "kubectl", script, note)
     for change in fix.changes:
         if change.body is not None:
             yield _yaml_part(change, patches)
 
 
-def _yaml_part(change: Change, patches: dict[str, str]) -> Part:
+def _yaml_part(change: Change, patches: dict[str, str]) -> ProblemParagraph:
     key = repr(change if change.patch_field else change.body)
     if key not in patches:
         patches[key] = fix_text.as_kustomize(change) or fix_text.as_yaml(change)
 
     patch_type = "Kustomize" if change.patch_field else change.patch_type
     form = f"{patch_type} patch" if change.action == "patch" else "manifest"
-    return Part("code", "YAML", patches[key], f"{form} of the {cut(change.kind, 80)}")
+    return ProblemParagraph("code", "YAML", patches[key], f"{form} of the {cut(change.kind, 80)}")
 
 
-def _test_parts(problem: Problem) -> Iterator[Part]:
+def _test_parts(problem: Problem) -> Iterator[ProblemParagraph]:
     """Yields the tests whose fault search found a problem, and the exceptions that accept it."""
-    yield Part("text", "Found by", cut(", ".join(problem.checks)))
+    yield ProblemParagraph("text", "Found by", cut(", ".join(problem.checks)))
     for exception in dict.fromkeys(finding.accepted for finding in problem.findings):
         if exception:
-            yield Part("text", "Accepted", cut(exception))
+            yield ProblemParagraph("text", "Accepted", cut(exception))
 
 
-def _finding_parts(problem: Problem) -> Iterator[Part]:
+def _finding_parts(problem: Problem) -> Iterator[ProblemParagraph]:
     """Yields the first findings of a problem, and counts the others."""
     for finding in problem.findings[:FINDINGS]:
         text = f"{cut(finding.subject, 400)}: {finding.seen}" if finding.subject else finding.seen
         note = f"Accepted {cut(finding.accepted)}" if finding.accepted else ""
-        yield Part("finding", finding.check, cut(text), note)
+        yield ProblemParagraph("finding", finding.check, cut(text), note)
 
     rest = problem.findings[FINDINGS:]
     if rest:
         checks = ", ".join(dict.fromkeys(finding.check for finding in rest))
-        yield Part("text", "More", cut(f"{plural(len(rest), 'further finding')} of {checks}"))
+        yield ProblemParagraph(
+            "text", "More", cut(f"{plural(len(rest), 'further finding')} of {checks}")
+        )
 
     if problem.omitted:
         count = plural(problem.omitted, "further finding")
-        yield Part("text", "Not recorded", f"Its checks had {count}.")
+        yield ProblemParagraph("text", "Not recorded", f"Its checks had {count}.")

@@ -57,7 +57,7 @@ class Sentence:
 
 
 @dataclass(frozen=True)
-class Answer:
+class WhatIfAnswer:
     """The answer for one cluster. ``unknown`` is what the checks skipped, in the order of `_unknown`."""
 
     cluster: str
@@ -94,7 +94,7 @@ def is_whole_run(model: ReportModel) -> bool:
     )
 
 
-def answers(model: ReportModel) -> list[Answer]:
+def answers(model: ReportModel) -> list[WhatIfAnswer]:
     """Returns an answer for each cluster with a rehearsal, starting with the most failures."""
     clusters = [cluster for cluster in model.clusters if _was_rehearsed(cluster.results)]
     clusters.sort(key=lambda cluster: -cluster.totals.failed)
@@ -104,7 +104,9 @@ def answers(model: ReportModel) -> list[Answer]:
         results = [result for result in cluster.results if result.check.startswith(_CHECKS)]
         dependencies = model.dependencies.get(cluster.name)
         outages = [] if dependencies is None else _outages(results, dependencies)
-        answer = Answer(cluster.name, results, _sentences(results), _unknown(results), outages)
+        answer = WhatIfAnswer(
+            cluster.name, results, _sentences(results), _unknown(results), outages
+        )
         by_cluster.append(answer)
     return by_cluster
 

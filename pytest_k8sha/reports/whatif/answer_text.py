@@ -11,7 +11,7 @@ from pytest_k8sha.core.tables import aligned_table
 from pytest_k8sha.core.text import one_line, printable
 from pytest_k8sha.reports.dependencies.text import POSSIBLE
 from pytest_k8sha.reports.labels import listed, plural
-from pytest_k8sha.reports.screen import COLUMNS, Part, wrap
+from pytest_k8sha.reports.screen import COLUMNS, ScreenSection, wrap
 from pytest_k8sha.reports.whatif.answer import Sentence, answers
 from pytest_k8sha.reports.whatif.heat_map import VERDICT_STATES, Column, Grid, HeatMap
 
@@ -31,7 +31,7 @@ _NAME_WIDTH = 36
 _HEADING_WIDTH = 14
 
 
-def parts(model: ReportModel, priority: int, arguments: str = "") -> Iterator[Part]:
+def parts(model: ReportModel, priority: int, arguments: str = "") -> Iterator[ScreenSection]:
     """Yields the sentences, the heat map and the gaps of each cluster. The shortest versions have ``priority``.
     ``arguments`` is added to each suggested command."""
     for answer in answers(model):
@@ -69,9 +69,11 @@ def parts(model: ReportModel, priority: int, arguments: str = "") -> Iterator[Pa
             yield _growing(versions, priority, sentences)
 
 
-def _growing(versions: list[list[str]], priority: int, after: Part | None = None) -> Part:
+def _growing(
+    versions: list[list[str]], priority: int, after: ScreenSection | None = None
+) -> ScreenSection:
     """Returns a part in which each longer version has the next priority."""
-    return Part(list(enumerate(versions, priority)), after)
+    return ScreenSection(list(enumerate(versions, priority)), after)
 
 
 def _sentences(sentences: Sequence[Sentence], count: int, arguments: str) -> list[str]:

@@ -15,7 +15,7 @@ from pytest_k8sha.clusters.kube.transport.proxies import proxy_of
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.faults.probes.one_shot import Replies, ask
-from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.sample import RequestOutcome
 from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS, ResolvedName
@@ -154,11 +154,13 @@ def judge_health(judge: Judge, endpoint_replies: Iterable[EndpointReplies]) -> N
 
         worst = result.replies.worst
         outcome = f"{worst.outcome}: {worst.detail}" if worst.detail else str(worst.outcome)
-        if worst.outcome is Outcome.MISSED:
+        if worst.outcome is RequestOutcome.MISSED:
             judge.inconclusive(result.endpoint.ref, outcome)
         else:
             code = f"endpoint-failed:{worst.outcome}"
-            judge.that(worst.outcome is Outcome.OK, result.endpoint.ref, seen=outcome, code=code)
+            judge.that(
+                worst.outcome is RequestOutcome.OK, result.endpoint.ref, seen=outcome, code=code
+            )
 
 
 @check(
@@ -177,7 +179,7 @@ def judge_latency(judge: Judge, endpoint_replies: Iterable[EndpointReplies]) -> 
     whose requests fail is inconclusive.
     """
     for result in endpoint_replies:
-        if result.replies is None or result.replies.worst.outcome is not Outcome.OK:
+        if result.replies is None or result.replies.worst.outcome is not RequestOutcome.OK:
             judge.inconclusive(
                 result.endpoint.ref, "its requests did not succeed, so no latency was measured"
             )

@@ -22,7 +22,7 @@ from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.model import ObjectRef, Verdict, nonce
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
-from pytest_k8sha.disaster_recovery.failover.plan import Loss, Member
+from pytest_k8sha.disaster_recovery.failover.plan import FailoverMember, Loss
 from pytest_k8sha.disaster_recovery.failover.scenarios import cluster_faults
 from pytest_k8sha.disaster_recovery.multicluster.engines import (
     ClusterOverride,
@@ -300,9 +300,11 @@ def outage(cluster: Cluster, plan: Plan) -> cluster_faults.ClusterLossExperiment
     folder = Path.cwd()
     commands = plan.outages.get(cluster.name)
     if commands is not None:
-        part = cluster_faults.Part("cluster", title, actions=("path",))
+        part = cluster_faults.ClusterPart("cluster", title, actions=("path",))
         loss = Loss(lose=commands.lose, restore=commands.restore, shows=cluster.client.server)
-        experiment = cluster_faults.experiment(cluster, Member(priority=1, path=loss), part, folder)
+        experiment = cluster_faults.experiment(
+            cluster, FailoverMember(priority=1, path=loss), part, folder
+        )
         experiment.engine = _PlannedOutage(cluster, part, {"path": loss}, folder)
         return experiment
 
@@ -312,5 +314,5 @@ def outage(cluster: Cluster, plan: Plan) -> cluster_faults.ClusterLossExperiment
             f"k8sha cannot stop cluster {cluster.name}, which it did not create", remedy=remedy
         )
 
-    part = cluster_faults.Part("cluster", title, COMPONENTS)
-    return cluster_faults.experiment(cluster, Member(priority=1), part, folder)
+    part = cluster_faults.ClusterPart("cluster", title, COMPONENTS)
+    return cluster_faults.experiment(cluster, FailoverMember(priority=1), part, folder)

@@ -12,7 +12,7 @@ from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.probes.one_shot import ask
-from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.sample import RequestOutcome
 from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.rules.catalogue import Cause, check
 
@@ -109,7 +109,7 @@ def _combine_answers(
 
 def _why_incomplete(result: Result) -> str:
     """Returns why a response may omit addresses; empty if it is complete."""
-    if result.outcome is Outcome.OK:
+    if result.outcome is RequestOutcome.OK:
         if result.raw and result.raw["cut"]:
             return "the response is truncated"
         return ""

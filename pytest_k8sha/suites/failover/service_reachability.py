@@ -21,7 +21,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.clients.pod_requests import RelayedHttpRequest
 from pytest_k8sha.faults.probes.clients.protocols import Result
 from pytest_k8sha.faults.probes.one_shot import TIMEOUT, Replies, Reply
-from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.sample import RequestOutcome
 from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy import escape_pods
@@ -46,7 +46,7 @@ AUTHORITIES = "authorities"
 
 
 @dataclass(frozen=True)
-class Answer:
+class ServiceReachability:
     """The result of a pod's requests to a service: ``well`` is None if it is inconclusive."""
 
     name: str
@@ -128,7 +128,7 @@ def judge_pods(judge: Judge, fleet: Mapping[str, Cluster], services: Sequence[Se
                 )
 
 
-def ask(cluster: Cluster, services: Sequence[ServicePlan]) -> tuple[list[Answer], str]:
+def ask(cluster: Cluster, services: Sequence[ServicePlan]) -> tuple[list[ServiceReachability], str]:
     """Requests each service from a new pod, and returns the results and the error of the positive control. `KNOWN` is
     tried only if a request failed; the error is otherwise empty.
 
@@ -180,7 +180,7 @@ def _client_pod(image: str, namespace: str, files: Sequence[Path | None]) -> Obj
     return pod
 
 
-def _ask_by_http(agent: Agent, services: Sequence[ServicePlan]) -> list[Answer]:
+def _ask_by_http(agent: Agent, services: Sequence[ServicePlan]) -> list[ServiceReachability]:
     """Sends all requests at once, so that none reuses another one's connection.
 
     The last target is the pod itself, which shows that the tunnel works and how much latency it adds.
@@ -194,7 +194,7 @@ def _ask_by_http(agent: Agent, services: Sequence[ServicePlan]) -> list[Answer]:
 
     def proxy_responds() -> bool:
         (lane,) = agent.batch([targets[-1].errand("")], TIMEOUT)
-        return _result_of(targets[-1], "", lane).outcome is Outcome.OK
+        return _result_of(targets[-1], "", lane).outcome is RequestOutcome.OK
 
     eventually(proxy_responds, what="the pod can send HTTP requests", timeout=probe_pods.ANSWERS)
     requests = [(target, secrets.token_hex(6)) for target in targets for _ in range(TIMES)]
@@ -218,32 +218,32 @@ def _ask_by_http(agent: Agent, services: Sequence[ServicePlan]) -> list[Answer]:
 
 def _result_of(target: RelayedHttpRequest, marker: str, lane: Lane) -> Result:
     if lane.problem:
-        return Result(Outcome.MISSED, detail=lane.problem)
+        return Result(RequestOutcome.MISSED, detail=lane.problem)
     if lane.answered is None:
-        return Result(Outcome.TIMEOUT, detail=f"no answer in {TIMEOUT:g} s")
+        return Result(RequestOutcome.TIMEOUT, detail=f"no answer in {TIMEOUT:g} s")
     return target.heard(marker, lane.status, lane.body)
 
 
-def _answer_of(service: ServicePlan, replies: Replies, overhead: float) -> Answer:
+def _answer_of(service: ServicePlan, replies: Replies, overhead: float) -> ServiceReachability:
     """Evaluates the replies. ``overhead`` is the latency that the tunnel to the pod may have added."""
     name = service.target.name
     worst = replies.worst
     took = replies.latency
-    if worst.outcome is not Outcome.OK:
+    if worst.outcome is not RequestOutcome.OK:
         # A request that could not be sent says nothing about the service.
-        well = None if worst.outcome is Outcome.MISSED else False
-        return Answer(name, well, f"{worst.outcome}: {worst.detail}")
+        well = None if worst.outcome is RequestOutcome.MISSED else False
+        return ServiceReachability(name, well, f"{worst.outcome}: {worst.detail}")
 
     summary = f"answers in {1000 * took:.0f} ms, {1000 * service.within:.0f} ms allowed"
     if took - overhead <= service.within < took:
-        return Answer(
+        return ServiceReachability(
             name, None, f"{summary}; the tunnel to the pod may account for {1000 * overhead:.0f} ms"
         )
 
-    return Answer(name, took <= service.within, summary)
+    return ServiceReachability(name, took <= service.within, summary)
 
 
-def _ask_by_tcp(cluster: Cluster, pod: Object, service: ServicePlan) -> Answer:
+def _ask_by_tcp(cluster: Cluster, pod: Object, service: ServicePlan) -> ServiceReachability:
     """Checks that most connections open in time, by the pod's own clock, and that none is refused."""
     request = service.target.describe()
     within = min(service.within, TIMEOUT)
@@ -251,18 +251,18 @@ def _ask_by_tcp(cluster: Cluster, pod: Object, service: ServicePlan) -> Answer:
     try:
         problems = [_connect(cluster, pod, address, within) for _ in range(TIMES)]
     except K8shaError as error:
-        return Answer(service.target.name, None, str(error))
+        return ServiceReachability(service.target.name, None, str(error))
 
     name = service.target.name
     late = problems.count("TIMEOUT")
     refused = next((problem for problem in problems if problem not in {"", "TIMEOUT"}), "")
     if refused:
-        return Answer(name, well=False, seen=f"no connection: {refused}")
+        return ServiceReachability(name, well=False, seen=f"no connection: {refused}")
 
     summary = (
         f"{TIMES - late} of {TIMES} connections were established within {1000 * within:.0f} ms"
     )
-    return Answer(name, late <= TIMES // 2, summary)
+    return ServiceReachability(name, late <= TIMES // 2, summary)
 
 
 def _connect(cluster: Cluster, pod: Object, address: str, seconds: float) -> str:

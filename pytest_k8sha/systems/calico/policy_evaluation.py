@@ -4,7 +4,7 @@ In a tier, the first rule that matches decides: Allow, Deny, or Pass to the next
 of the tier selects the pod and no rule matches, the tier denies, unless its default action is Pass.
 The NetworkPolicies of Kubernetes are in the tier ``default``, with the order 1000.
 
-Each rule becomes a `Step`. What cannot be determined, such as an unknown field, is `Unknown`.
+Each rule becomes a `OrderedRule`. What cannot be determined, such as an unknown field, is `Unknown`.
 """
 
 from __future__ import annotations
@@ -52,7 +52,13 @@ from pytest_k8sha.rules.tenancy.network.kubernetes_steps import (
     not_isolated,
 )
 from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction
-from pytest_k8sha.rules.tenancy.network.steps import AllowRule, Step, Steps, tier, without_source
+from pytest_k8sha.rules.tenancy.network.steps import (
+    AllowRule,
+    OrderedRule,
+    Steps,
+    tier,
+    without_source,
+)
 from pytest_k8sha.systems.calico.selector_language import has, parse
 
 if TYPE_CHECKING:
@@ -280,7 +286,7 @@ class Calico(NetworkPlugin):
         tiers += admin.items()
         tiers.sort(key=lambda entry: entry[0])
 
-        ordered: list[Step] = []
+        ordered: list[OrderedRule] = []
         for _, steps in tiers:
             ordered += steps
 
@@ -289,7 +295,7 @@ class Calico(NetworkPlugin):
             passes += [step.when for step in ranked.policy.steps if step.action == "pass"]
 
         why = f"{direction.lower()}: passed on by Calico, and no later tier decides"
-        return (*ordered, Step(any_of(passes), "allow", why), not_isolated(direction))
+        return (*ordered, OrderedRule(any_of(passes), "allow", why), not_isolated(direction))
 
     def _tier(
         self, name: str, members: Sequence[CompiledPolicy], admin: Mapping[tuple[float, str], Steps]
@@ -306,7 +312,7 @@ class Calico(NetworkPlugin):
             steps = list(_undecidable_policy(name, all_of([isolates, doubt])).steps)
         elif (obj.get("spec") or {}).get("defaultAction") != "Pass":
             # The end of a tier denies a pod that one of its policies selects.
-            steps.append(Step(isolates, "deny"))
+            steps.append(OrderedRule(isolates, "deny"))
 
         return position, tuple(tier(steps))
 
@@ -355,7 +361,9 @@ class Calico(NetworkPlugin):
                     )
                     why = f"{field}: allowed by {name}, rule {number}"
                     steps.append(
-                        Step(all_of([selects, when]), ACTIONS[rule["action"]], why, rule=allow)
+                        OrderedRule(
+                            all_of([selects, when]), ACTIONS[rule["action"]], why, rule=allow
+                        )
                     )
         except MALFORMED as error:
             return _undecidable_policy(
@@ -510,7 +518,7 @@ def _with_negation(field: str, negated: str) -> list[tuple[str, Callable[[Condit
 
 def _undecidable_policy(name: str, doubt: Condition) -> CompiledPolicy:
     """Returns a policy that may allow or deny any connection for which ``doubt`` may hold."""
-    return CompiledPolicy(name, doubt, (Step(doubt, "allow"), Step(doubt, "deny")))
+    return CompiledPolicy(name, doubt, (OrderedRule(doubt, "allow"), OrderedRule(doubt, "deny")))
 
 
 def _applies(spec: Object, direction: Direction, name: str) -> Condition:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes import go_durations
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import (
-    Part,
+    EmbeddedExperiment,
     parts,
     started_object,
     templates,
@@ -33,7 +33,7 @@ def fault_duration(manifest: Object) -> int | None:
         return fault_duration(inner) if inner is not None else None
 
     longest = 0
-    for part in parts(manifest) or [Part(str(manifest.get("kind")), spec)]:
+    for part in parts(manifest) or [EmbeddedExperiment(str(manifest.get("kind")), spec)]:
         if not part.one_shot:
             longest = max(longest, _nanoseconds(part.spec.get("duration")) or 0)
     return longest or None

@@ -25,7 +25,7 @@ from pytest_k8sha.systems.chaos_mesh import value_formats
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Object
     from pytest_k8sha.faults.chaos.spec import Measure
-    from pytest_k8sha.systems.chaos_mesh.embedded_experiments import Part
+    from pytest_k8sha.systems.chaos_mesh.embedded_experiments import EmbeddedExperiment
 
 
 MIN_CORES_PER_WORKER = 0.2
@@ -37,7 +37,7 @@ MIN_DELAY = 0.01
 
 def meter(
     cluster: Cluster,
-    part: Part,
+    part: EmbeddedExperiment,
     pods: Sequence[Object],
     count: int | None = None,
     far: Sequence[Object] = (),
@@ -75,7 +75,7 @@ def meter(
 
 def meters_of(
     cluster: Cluster,
-    experiments: Sequence[tuple[Part, Sequence[Object]]],
+    experiments: Sequence[tuple[EmbeddedExperiment, Sequence[Object]]],
     fitting: Sequence[Sequence[Object]],
     far: Mapping[int, Sequence[Object]],
 ) -> list[Meter]:

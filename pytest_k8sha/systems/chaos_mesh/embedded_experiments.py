@@ -36,7 +36,7 @@ def plural(kind: str) -> str:
 
 
 @dataclass(frozen=True)
-class Part:
+class EmbeddedExperiment:
     """One experiment of a manifest. ``spec`` is not a copy, so changing it changes the manifest.
 
     ``host`` is ``Schedule``, ``Workflow`` or empty. ``name`` is the name of the Workflow template.
@@ -105,7 +105,7 @@ class Part:
         return not (self.host and self.action == "pod-kill")
 
 
-def parts(manifest: dict[str, Any]) -> list[Part]:
+def parts(manifest: dict[str, Any]) -> list[EmbeddedExperiment]:
     """Returns the experiments of a manifest, including those in all templates and schedules of a Workflow. A
     structurally invalid manifest has none."""
     kind = str(manifest.get("kind", ""))
@@ -124,7 +124,7 @@ def parts(manifest: dict[str, Any]) -> list[Part]:
                 ]
         return embedded
 
-    return [Part(kind, spec)] if kind in BLOCKS else []
+    return [EmbeddedExperiment(kind, spec)] if kind in BLOCKS else []
 
 
 def started_object(schedule: dict[str, Any]) -> dict[str, Any] | None:
@@ -149,8 +149,8 @@ def templates(spec: dict[str, Any]) -> list[dict[str, Any]]:
     return [template for template in entries if isinstance(template, dict)]
 
 
-def _inside(holder: Any, host: str) -> Iterator[Part]:
+def _inside(holder: Any, host: str) -> Iterator[EmbeddedExperiment]:
     """Yields the experiments that a Schedule's spec or a template holds, in fields such as ``podChaos``."""
     for kind, block in BLOCKS.items():
         if isinstance(holder, dict) and isinstance(holder.get(block), dict):
-            yield Part(kind, holder[block], host)
+            yield EmbeddedExperiment(kind, holder[block], host)

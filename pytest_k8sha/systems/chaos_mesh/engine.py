@@ -1,9 +1,9 @@
 """The chaos engine for Chaos Mesh.
 
-A manifest has *parts* (`embedded_experiments.Part`): the experiment itself, or each experiment in a Schedule
-or a Workflow. The engine evaluates their selectors itself, so that the preflight check knows the targets, and creates
-the object with those pods pinned by name. A fault counts as injected only if a meter measures its effect (`effects`).
-To undo the fault, the engine deletes the object, and escalates if that is not enough (`forced_recovery`).
+A manifest has *parts* (`embedded_experiments.EmbeddedExperiment`): the experiment itself, or each experiment in a
+Schedule or a Workflow. The engine evaluates their selectors itself, so that the preflight check knows the targets, and
+creates the object with those pods pinned by name. A fault counts as injected only if a meter measures its effect
+(`effects`). To undo the fault, the engine deletes the object, and escalates if that is not enough (`forced_recovery`).
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ from pytest_k8sha.faults.chaos.effects.meters import (
 )
 from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Plan, Target
 from pytest_k8sha.systems.chaos_mesh import controller_lease, effects, install
-from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION, Part
+from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION, EmbeddedExperiment
 from pytest_k8sha.systems.chaos_mesh.forced_recovery import ForcedRecovery, started, undo_entry
 from pytest_k8sha.systems.chaos_mesh.leftovers import CHILDREN
 from pytest_k8sha.systems.chaos_mesh.manifest import HOSTS, MeshObject
@@ -74,7 +74,7 @@ class ChaosMesh:
         self._meter = meter
         self._on_step = tell
         self._pods: dict[str, Object] = {}
-        self._selected: list[tuple[Part, list[Object]]] = []
+        self._selected: list[tuple[EmbeddedExperiment, list[Object]]] = []
         """Each part, with the pods that its mode has picked."""
         self._matching: list[list[Object]] = []
         """For each part, all pods that its selector matches."""
@@ -482,7 +482,7 @@ class ChaosMesh:
             [Gated(meter, partial(self._unstarted, part)) for meter, (part, _) in pairs]
         )
 
-    def _unstarted(self, part: Part) -> str:
+    def _unstarted(self, part: EmbeddedExperiment) -> str:
         """Explains why this part is not injected, and so cannot cause the current state. Empty if it is injected."""
         if self._created is None:
             return "nothing was created"
@@ -503,7 +503,7 @@ class ChaosMesh:
             reason = f"{child_kind} {child_name} is not injected: {status.describe()}"
         return reason
 
-    def _is_child_of(self, part: Part, child_name: str) -> bool:
+    def _is_child_of(self, part: EmbeddedExperiment, child_name: str) -> bool:
         """Whether an experiment was started from this part. Its name starts with that of its Workflow template."""
         if not part.name:
             return True
@@ -570,7 +570,7 @@ def _reject_unknown_fields(mesh: MeshObject, selections: list[Selection]) -> Non
         raise UsageError(problem, value=", ".join(sorted(unknown)))
 
 
-def _hang_reason(part: Part, pod: Object, daemons: Collection[str]) -> str:
+def _hang_reason(part: EmbeddedExperiment, pod: Object, daemons: Collection[str]) -> str:
     """Explains why injecting the part into this pod would fail forever. Empty if it would not."""
     if not preflight.runs(pod):
         phase = str(pod.get("status", {}).get("phase", "gone"))

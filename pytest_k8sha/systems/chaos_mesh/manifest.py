@@ -17,7 +17,7 @@ from pytest_k8sha.systems.chaos_mesh.embedded_experiments import (
     API_VERSION,
     NODE,
     POD_KINDS,
-    Part,
+    EmbeddedExperiment,
     parts,
     started_object,
     templates,
@@ -93,7 +93,7 @@ class MeshObject:
         return str(self.object["metadata"].get("namespace") or "default")
 
     @property
-    def parts(self) -> list[Part]:
+    def parts(self) -> list[EmbeddedExperiment]:
         return parts(self.object)
 
     @property

@@ -102,7 +102,7 @@ def service_mistakes(service: Object, scope: Scope) -> Iterator[Finding]:
 
 
 @dataclass(frozen=True)
-class Member:
+class ClusterMeshMember:
     """A cluster with an ID. ``peers`` are the names of those of its remote clusters that it reaches by IP address."""
 
     name: str
@@ -139,7 +139,7 @@ def api_servers(read: Reader) -> Iterator[Finding]:
             yield Finding.failed(server, observation, remedy=remedy, code="api-server-down")
 
 
-def member_of(read: Reader) -> Member | None:
+def member_of(read: Reader) -> ClusterMeshMember | None:
     """Returns a cluster's identity in a mesh, and its peers; None if it has no cluster-id."""
     data = _settings(read)
     if data.get("cluster-id", "0") in {"", "0"}:
@@ -157,10 +157,10 @@ def member_of(read: Reader) -> Member | None:
     peers = [host.removesuffix(PEER_DOMAIN) for host in hosts if host.endswith(PEER_DOMAIN)]
     name = data.get("cluster-name", "default")
     limit = data.get("max-connected-clusters", "255")
-    return Member(name, data["cluster-id"], limit, frozenset(peers))
+    return ClusterMeshMember(name, data["cluster-id"], limit, frozenset(peers))
 
 
-def compare_identities(local: Member, other: Member, cluster: str) -> Finding:
+def compare_identities(local: ClusterMeshMember, other: ClusterMeshMember, cluster: str) -> Finding:
     """Checks that two clusters can connect: they need different IDs and names, and the same limit.
 
     ``cluster`` is the name of ``other`` in the run.

@@ -40,7 +40,7 @@ from pytest_k8sha.rules.tenancy.network.enforcers import (
 )
 from pytest_k8sha.rules.tenancy.network.kubernetes_steps import CompiledPolicy, KubernetesPolicies
 from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction, Selector
-from pytest_k8sha.rules.tenancy.network.steps import AllowRule, Step, Steps, without_source
+from pytest_k8sha.rules.tenancy.network.steps import AllowRule, OrderedRule, Steps, without_source
 from pytest_k8sha.systems.cilium.policy_rules import RULE_LISTS, rejections
 
 if TYPE_CHECKING:
@@ -156,7 +156,7 @@ class Cilium(NetworkPlugin):
                 why = f"{direction.lower()}: Cilium enforces no policy, because {key} is {value} in cilium-config"
                 mistake = f"is {value}: test the policies, then let Cilium enforce them"
                 setting = AllowRule(f"{key} in cilium-config", mistake)
-                return {self.name: (Step(when=True, action="allow", why=why, rule=setting),)}
+                return {self.name: (OrderedRule(when=True, action="allow", why=why, rule=setting),)}
 
         policies = [
             policy
@@ -194,7 +194,11 @@ class Cilium(NetworkPlugin):
             return [self._compile_spec(spec, name, namespace, direction) for spec in for_pods]
         except MALFORMED as error:
             doubt = Unknown(f"{name}, which is not valid ({str(error).splitlines()[0]})")
-            return [CompiledPolicy(name, doubt, (Step(doubt, "deny"), Step(doubt, "allow")))]
+            return [
+                CompiledPolicy(
+                    name, doubt, (OrderedRule(doubt, "deny"), OrderedRule(doubt, "allow"))
+                )
+            ]
 
     def _compile_spec(
         self, spec: Object, name: str, namespace: str, direction: Direction
@@ -218,13 +222,13 @@ class Cilium(NetworkPlugin):
             isolates = True
 
         certain: Condition = Unknown(doubts[0].reason) if doubts else True
-        steps = [Step(all_of([selects, certain, any_of(denials)]), "deny")]
+        steps = [OrderedRule(all_of([selects, certain, any_of(denials)]), "deny")]
         why = f"{field}: allowed by {name}"
         for number, when in enumerate([*allows, *doubts]):
             rule = None
             if direction == "Ingress" and number < len(allow):
                 rule = _ingress_rule(name, allow, number)
-            steps.append(Step(all_of([selects, when]), "allow", why, rule=rule))
+            steps.append(OrderedRule(all_of([selects, when]), "allow", why, rule=rule))
 
         has_rules = bool(allow or deny)
         return CompiledPolicy(name, all_of([selects, isolates, has_rules]), tuple(steps))

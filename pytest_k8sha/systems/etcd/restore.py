@@ -36,7 +36,7 @@ from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
 from pytest_k8sha.faults.probes.data_loss.stores import ConfigMapStore
 from pytest_k8sha.faults.probes.data_loss.writer import LedgerWriter
 from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.faults.probes.sample import Outcome as Sent
+from pytest_k8sha.faults.probes.sample import RequestOutcome
 from pytest_k8sha.systems.etcd import (
     content,
     foreign_snapshot,
@@ -199,14 +199,20 @@ def _recovery(outage: Outage, fault: Fault) -> Interval:
         return measured
 
     recovered_at = measured.hi + fault.start
-    since = [s for s in outage.samples if s.outcome is not Sent.MISSED and s.sent >= fault.start]
+    since = [
+        s
+        for s in outage.samples
+        if s.outcome is not RequestOutcome.MISSED and s.sent >= fault.start
+    ]
     normal_latency = max(
         (s.done - s.sent for s in since if s.ok and s.sent > recovered_at), default=0.0
     )
     last_failure = max((s.sent for s in since if not s.ok), default=fault.start)
 
     # When the requests ended that reached a server before it served: those that timed out, and the first slow one.
-    delayed = [s.done for s in since if s.outcome is Sent.TIMEOUT and s.done <= recovered_at]
+    delayed = [
+        s.done for s in since if s.outcome is RequestOutcome.TIMEOUT and s.done <= recovered_at
+    ]
     for sample in since:
         is_slow = sample.ok and sample.done - sample.sent > normal_latency
         if is_slow and sample.sent > last_failure:
@@ -229,7 +235,7 @@ def _require_members(cluster: Cluster, plan: EtcdPlan, count: int) -> None:
 
 def _first_failure(outage: Outage) -> float:
     """Returns when the probe first saw a request fail."""
-    sent = [sample for sample in outage.samples if sample.outcome is not Sent.MISSED]
+    sent = [sample for sample in outage.samples if sample.outcome is not RequestOutcome.MISSED]
     return min(sample.done for sample in sent if not sample.ok)
 
 

@@ -41,7 +41,12 @@ from pytest_k8sha.rules.tenancy.network.enforcers import (
     policy_name,
     unknown_fields,
 )
-from pytest_k8sha.rules.tenancy.network.steps import AllowRule, Step, allow_all, without_source
+from pytest_k8sha.rules.tenancy.network.steps import (
+    AllowRule,
+    OrderedRule,
+    allow_all,
+    without_source,
+)
 from pytest_k8sha.systems.istio.mesh_objects import is_enforced, spec_of
 from pytest_k8sha.systems.istio.policy_rules import AUTHENTICATED, WELL_FORMED, Filter, RuleReader
 
@@ -252,7 +257,7 @@ class Istio(Mesh):
             return self._without_enforcement(target, proxy, selecting)
 
         steps = [
-            Step(
+            OrderedRule(
                 _bypasses(proxy),
                 "allow",
                 "the port is not redirected to the Istio proxy",
@@ -261,19 +266,19 @@ class Istio(Mesh):
         ]
         reason = self._possibly_ignored(selecting, pod, proxy)
         if reason:
-            steps += [Step(Unknown(reason), "allow"), Step(when=True, action="deny")]
+            steps += [OrderedRule(Unknown(reason), "allow"), OrderedRule(when=True, action="deny")]
 
         if proxy.excluded_interfaces:
             reason = f"connections to the interfaces {proxy.excluded_interfaces} of {target}, which bypass its proxy"
-            steps.append(Step(Unknown(reason), "allow"))
+            steps.append(OrderedRule(Unknown(reason), "allow"))
 
         # Strict mutual TLS rejects the clients outside the mesh.
-        steps.append(Step(all_of([strict, negate(self.member)]), "deny"))
+        steps.append(OrderedRule(all_of([strict, negate(self.member)]), "deny"))
 
         is_ambient = proxy.mode == "ambient"
         if is_ambient and self._has_waypoint(pod):
             doubt = all_of([self.member, Unknown(f"connections through the waypoint of {target}")])
-            steps += [Step(doubt, "allow"), Step(self.member, "deny")]
+            steps += [OrderedRule(doubt, "allow"), OrderedRule(self.member, "deny")]
 
         authenticated = self.member if is_ambient else all_of([self.member, negate(disabled)])
         enforced = [index for index in selecting if not _has_target(self._policies[index])]
@@ -299,11 +304,13 @@ class Istio(Mesh):
         policies = [policy_name(self._policies[index]) for index in selecting[:3]]
         names = ", ".join(policies) or "PeerAuthentication"
         if proxy:
-            step = Step(Unknown(f"{names} for a gateway or a pod without redirection"), "allow")
+            step = OrderedRule(
+                Unknown(f"{names} for a gateway or a pod without redirection"), "allow"
+            )
         elif target.count:
             step = allow_all(f"the pod has no Istio proxy to enforce {names}", default=True)
         else:
-            step = Step(Unknown(f"{names} for a new pod, which may get no proxy"), "allow")
+            step = OrderedRule(Unknown(f"{names} for a new pod, which may get no proxy"), "allow")
 
         return InboundProxy((step,), exists=False)
 
@@ -334,7 +341,7 @@ class Istio(Mesh):
                     return f"{policy_name(obj)}, because Istio's discoverySelectors exclude {namespace}"
         return ""
 
-    def _authorization(self, indexes: Sequence[int], pod: Pod, proxy: Proxy) -> list[Step]:
+    def _authorization(self, indexes: Sequence[int], pod: Pod, proxy: Proxy) -> list[OrderedRule]:
         """Returns the steps of the AuthorizationPolicies with these indexes: first those that deny."""
         # A sidecar evaluates a rule differently on HTTP and TCP ports, so each rule is read twice.
         not_http = any_of(
@@ -361,19 +368,23 @@ class Istio(Mesh):
                 why = f"{'some requests are ' if _reads_request(when) else ''}authorized by {name}"
                 for number, rule in enumerate(rules):
                     allowances.append(
-                        Step(rule, "allow", why, rule=_allow_rule(self._policies[index], number))
+                        OrderedRule(
+                            rule, "allow", why, rule=_allow_rule(self._policies[index], number)
+                        )
                     )
             elif action == "DENY":
-                denials.append(Step(when, "deny"))
+                denials.append(OrderedRule(when, "deny"))
             # The action is CUSTOM.
             elif proxy.mode != "ambient":
                 denials.append(
-                    Step(all_of([when, Unknown(f"the external authorizer of {name}")]), "deny")
+                    OrderedRule(
+                        all_of([when, Unknown(f"the external authorizer of {name}")]), "deny"
+                    )
                 )
 
         # Every real request has a method, a host and a path that starts with a slash.
         if any(_reads_request(step.when) for step in (*denials, *allowances)):
-            denials.append(Step(negate(WELL_FORMED), "deny"))
+            denials.append(OrderedRule(negate(WELL_FORMED), "deny"))
 
         if not allowances:
             allowances.append(allow_all("no ALLOW policy of Istio selects the pod", default=True))
@@ -457,7 +468,7 @@ def _bypasses(proxy: Proxy) -> Condition:
     return any_of([not_included, tcp_ports(proxy.excluded)])
 
 
-def _with_authentication(step: Step, authenticated: Condition) -> Step:
+def _with_authentication(step: OrderedRule, authenticated: Condition) -> OrderedRule:
     """Replaces the placeholder `AUTHENTICATED` in a step with the condition that holds for its target."""
     when = assign(
         step.when, lambda atom: authenticated if atom[0] == AUTHENTICATED.variable else None

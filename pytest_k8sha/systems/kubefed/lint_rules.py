@@ -6,7 +6,7 @@ import copy
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.patches import Step, apply_step
+from pytest_k8sha.core.kubernetes.patches import PatchOperation, apply_step
 from pytest_k8sha.extension import FieldPath, LintRules, lint_rule, name_of, redact_text, value_at
 from pytest_k8sha.rules.lint.for_systems.federation import (
     BAD_DIVISION,
@@ -127,7 +127,7 @@ def _missing_paths(
         path = step["path"]
         if path.startswith("/metadata/labels") or operation not in {"add", "replace", "remove"}:
             continue  # KubeFed may have added its own label
-        if _try_step(target, Step(op=operation, path=path, value=step.get("value"))):
+        if _try_step(target, PatchOperation(op=operation, path=path, value=step.get("value"))):
             continue
 
         shown = redact_text(path, "path")
@@ -135,7 +135,8 @@ def _missing_paths(
         location = at / index
         replaces_field = operation == "replace" and not path.rpartition("/")[2].isdigit()
         if not (
-            replaces_field and _try_step(target, Step(op="add", path=path, value=step.get("value")))
+            replaces_field
+            and _try_step(target, PatchOperation(op="add", path=path, value=step.get("value")))
         ):
             message = (
                 f"the override of {cluster} fails, because the template has no place for {shown}"
@@ -153,7 +154,7 @@ def _missing_paths(
             )
 
 
-def _try_step(target: Object, step: Step) -> bool:
+def _try_step(target: Object, step: PatchOperation) -> bool:
     """Applies a step to ``target``, in place. Returns whether that was possible."""
     try:
         apply_step(target, step)

@@ -43,7 +43,7 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP
 from pytest_k8sha.rules.tenancy.network.enforcers import MALFORMED, InboundProxy, Mesh, policy_name
 from pytest_k8sha.rules.tenancy.network.policy import Selector
-from pytest_k8sha.rules.tenancy.network.steps import AllowRule, Step, allow_all
+from pytest_k8sha.rules.tenancy.network.steps import AllowRule, OrderedRule, allow_all
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -81,7 +81,7 @@ class Server(NamedTuple):
     """A parsed Server: the pods that it selects, and its steps. The last step denies the rest of its port."""
 
     selector: Selector
-    steps: tuple[Step, ...]
+    steps: tuple[OrderedRule, ...]
 
 
 @dataclass(frozen=True)
@@ -247,20 +247,22 @@ class Linkerd(Mesh):
                 return None
             names = ", ".join(server.steps[-1].why for server in servers[:3])
             doubt = Unknown(f"{names} for a new pod, which may get no proxy")
-            return InboundProxy((Step(doubt, "allow"),), exists=False)
+            return InboundProxy((OrderedRule(doubt, "allow"),), exists=False)
 
         steps = self._bypasses(target, proxy, servers)
         for server in servers:
             steps.extend(server.steps)
         if proxy.default_policy != "audit":
             lacks_identity = all_of([tcp_ports(proxy.identity_ports), negate(self.member)])
-            steps.append(Step(lacks_identity, "deny"))
+            steps.append(OrderedRule(lacks_identity, "deny"))
 
         why = f"no Server selects the port, and Linkerd's default policy is {proxy.default_policy}"
-        steps.append(Step(self._access(proxy.default_policy), "allow", why, default=True))
+        steps.append(OrderedRule(self._access(proxy.default_policy), "allow", why, default=True))
         return InboundProxy(tuple(steps), PROXY_PORT)
 
-    def _bypasses(self, target: Workload, proxy: Proxy, servers: Sequence[Server]) -> list[Step]:
+    def _bypasses(
+        self, target: Workload, proxy: Proxy, servers: Sequence[Server]
+    ) -> list[OrderedRule]:
         """Returns the steps that allow the connections on which no Server decides."""
         # A client's proxy connects to the port of this proxy, so a skipped subnet does not let it pass.
         subnets = all_of([_subnets(proxy.skipped_subnets), negate(self.member)])
@@ -276,7 +278,9 @@ class Linkerd(Mesh):
             "the pod does not declare the port, so its Server misses the first request": first_request,
             "IPv6 skips the Linkerd proxy, because disableIPv6 is set": ipv6,
         }
-        return [Step(when, "allow", reason, default=True) for reason, when in bypasses.items()]
+        return [
+            OrderedRule(when, "allow", reason, default=True) for reason, when in bypasses.items()
+        ]
 
     def _access(self, policy: str) -> Condition:
         """Returns the clients that one of `ACCESS_POLICIES` admits. ``audit`` admits all, and ``deny`` none."""
@@ -304,13 +308,15 @@ class Linkerd(Mesh):
             )
         except MALFORMED:
             doubt = Unknown(f"{name}, which is not valid")
-            return Server(Selector(), (Step(doubt, "allow"), Step(doubt, "deny", name)))
+            return Server(
+                Selector(), (OrderedRule(doubt, "allow"), OrderedRule(doubt, "deny", name))
+            )
 
         access = spec.get("accessPolicy") or "deny"
         mistake = f"is {access}, which admits every namespace: authorize the clients that connect today, then set deny"
         rule = AllowRule(f"spec.accessPolicy of {name}", mistake)
         why = f"{name} has the accessPolicy {access}"
-        steps = [Step(all_of([ports, self._access(access)]), "allow", why, rule=rule)]
+        steps = [OrderedRule(all_of([ports, self._access(access)]), "allow", why, rule=rule)]
         for obj in self._authorizations.get(server["metadata"]["namespace"], ()):
             authorize = (
                 self._server_authorization if obj["kind"] == "ServerAuthorization" else self._policy
@@ -326,10 +332,12 @@ class Linkerd(Mesh):
                 mistake = "requires no particular identity: require the service accounts that connect today"
                 rule = AllowRule(policy_name(obj), mistake)
                 steps.append(
-                    Step(all_of([ports, clients]), "allow", f"authorized by {rule.name}", rule=rule)
+                    OrderedRule(
+                        all_of([ports, clients]), "allow", f"authorized by {rule.name}", rule=rule
+                    )
                 )
 
-        return Server(selector, (*steps, Step(ports, "deny", name)))
+        return Server(selector, (*steps, OrderedRule(ports, "deny", name)))
 
     def _server_authorization(self, obj: Object, server: Object) -> Condition:
         """Returns the clients that a ServerAuthorization admits to a Server. False if it is for another one."""

@@ -47,7 +47,7 @@ the services of the fleet, all by NAMESPACE/NAME."""
 
 
 @dataclass
-class Member:
+class ClusterSetMember:
     """The exports and imports of one cluster by NAMESPACE/NAME; ``offers`` is false if the cluster does not serve the
     API."""
 
@@ -90,7 +90,7 @@ class FleetServices:
     """The exports and imports of a fleet's clusters. ``lost`` clusters gave no answer, and serve no requests;
     ``unread`` ones answered with an error, and may serve."""
 
-    members: dict[str, Member] = field(default_factory=dict)
+    members: dict[str, ClusterSetMember] = field(default_factory=dict)
     lost: dict[str, str] = field(default_factory=dict)
     unread: dict[str, str] = field(default_factory=dict)
 
@@ -124,7 +124,7 @@ def look(fleet_state: Overview, plan: Plan) -> FleetServices:
     answers = at_once(requests, READ_TIMEOUT)
     for name in requests:
         answer = answers.get(name)
-        if isinstance(answer, Member):
+        if isinstance(answer, ClusterSetMember):
             survey.members[name] = answer
         elif answer is None or isinstance(answer, TransportError):
             survey.lost[name] = (
@@ -138,7 +138,7 @@ def look(fleet_state: Overview, plan: Plan) -> FleetServices:
     return survey
 
 
-def _member(cluster: Cluster, cluster_id: str) -> Member:
+def _member(cluster: Cluster, cluster_id: str) -> ClusterSetMember:
     """Reads the exports and imports of a cluster. ``cluster_id`` is its id from the plan, or empty."""
     discovery = cluster.client.discovery
     kinds = [discovery.by_plural(GROUP, plural) for plural in ("serviceexports", "serviceimports")]
@@ -150,7 +150,7 @@ def _member(cluster: Cluster, cluster_id: str) -> Member:
         )
 
     exports, imports = lists
-    return Member(cluster_id or _identity(cluster), any(kinds), exports, imports)
+    return ClusterSetMember(cluster_id or _identity(cluster), any(kinds), exports, imports)
 
 
 def _identity(cluster: Cluster) -> str:

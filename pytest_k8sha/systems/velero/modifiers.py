@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, Self
 from pydantic import BeforeValidator, Field, field_validator, model_validator
 
 from pytest_k8sha.clusters.kube.manifests import parse
-from pytest_k8sha.core.kubernetes.patches import Step, apply_step, merge
-from pytest_k8sha.core.plan_file import Part
+from pytest_k8sha.core.kubernetes.patches import PatchOperation, apply_step, merge
+from pytest_k8sha.core.plan_file import PlanModel
 from pytest_k8sha.core.yaml_io.models import load as typed
 from pytest_k8sha.extension import selects
 
@@ -37,14 +37,14 @@ def _as_text(value: Any) -> Any:
 Text = Annotated[str, BeforeValidator(_as_text)]
 
 
-class Match(Part):
+class Match(PlanModel):
     """A value that the object must have."""
 
     path: str
     value: Text = ""
 
 
-class Conditions(Part):
+class Conditions(PlanModel):
     """Which objects a rule is for."""
 
     group_resource: str = Field(alias="groupResource")
@@ -70,7 +70,7 @@ class Conditions(Part):
         return all(_at_pointer(obj, match.path) == _value(match.value) for match in self.matches)
 
 
-class JsonPatch(Part):
+class JsonPatch(PlanModel):
     """One operation of a JSON patch. ``value`` is a string, which Velero parses as a number or as JSON if possible."""
 
     operation: Literal["add", "remove", "replace", "test"]
@@ -78,7 +78,7 @@ class JsonPatch(Part):
     value: Text = ""
 
 
-class MergePatch(Part):
+class MergePatch(PlanModel):
     """A merge patch, given as a YAML or JSON string."""
 
     data: dict[str, Any] = Field(alias="patchData")
@@ -94,7 +94,7 @@ class MergePatch(Part):
         return documents[0][0]
 
 
-class Rule(Part):
+class Rule(PlanModel):
     """The patches, all of one type, for the objects that match the conditions."""
 
     conditions: Conditions
@@ -133,13 +133,15 @@ class Rule(Part):
 
             value = None if patch.operation == "remove" else _value(patch.value)
             try:
-                apply_step(patched, Step(op=patch.operation, path=patch.path, value=value))
+                apply_step(
+                    patched, PatchOperation(op=patch.operation, path=patch.path, value=value)
+                )
             except ValueError:
                 return obj
         return patched
 
 
-class Modifiers(Part):
+class Modifiers(PlanModel):
     """A file of resource modifiers."""
 
     version: Literal["v1"]

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal
 from pydantic import Field, field_validator
 
 from pytest_k8sha.core.kubernetes.quantity import parse
-from pytest_k8sha.core.plan_file import Part
+from pytest_k8sha.core.plan_file import PlanModel
 from pytest_k8sha.core.yaml_io.models import load_text as typed_text
 from pytest_k8sha.extension import FileProblems, Inconclusive, labels_of
 
@@ -24,7 +24,7 @@ Words = Annotated[str, Field(pattern="^(in|ex)cluded(Cluster|Namespace)ScopedRes
 """The filter fields that a policy and a backup template have in common."""
 
 
-class Source(Part):
+class Source(PlanModel):
     """The source of a volume: an NFS export or a CSI driver. Omitted fields match anything."""
 
     server: str = ""
@@ -43,7 +43,7 @@ class Source(Part):
         )
 
 
-class Conditions(Part):
+class Conditions(PlanModel):
     """The conditions that a volume must all meet for a rule to apply."""
 
     capacity: tuple[Fraction, Fraction] = (Fraction(0), Fraction(0))
@@ -97,21 +97,21 @@ class Conditions(Part):
         return not self.access or set(spec["accessModes"]) == set(self.access)
 
 
-class Action(Part):
+class Action(PlanModel):
     """How the data of a volume are backed up."""
 
     type: Literal["skip", "snapshot", "fs-backup", "custom"]
     parameters: dict[str, Any] = Field(default_factory=dict)
 
 
-class VolumeRule(Part):
+class VolumeRule(PlanModel):
     """The action for matching volumes. The first matching rule applies."""
 
     conditions: Conditions = Field(default_factory=Conditions)
     action: Action
 
 
-class Policy(Part):
+class Policy(PlanModel):
     """The content of a resource policy ConfigMap."""
 
     scalars_as_text: ClassVar[bool] = True

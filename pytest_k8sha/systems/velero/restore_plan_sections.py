@@ -7,11 +7,11 @@ from typing import Self
 
 from pydantic import Field, model_validator
 
-from pytest_k8sha.core.plan_file import Part, Seconds
+from pytest_k8sha.core.plan_file import PlanModel, Seconds
 from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan, RestorePlanSection
 
 
-class NewCluster(Part):
+class NewCluster(PlanModel):
     """The cluster that a backup is restored into when the original cluster is lost."""
 
     apply: list[Path] = Field(
@@ -20,7 +20,7 @@ class NewCluster(Part):
     )
 
 
-class VeleroPlan(Part):
+class VeleroPlan(PlanModel):
     """The Velero backups of a cluster."""
 
     store: ObjectStorePlan = Field(

@@ -31,7 +31,7 @@ from pytest_k8sha.faults.probes.cluster_health import (
     failure_domains,
     transition,
 )
-from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.sample import RequestOutcome
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads import inventory
 from pytest_k8sha.rules.workloads.pod_placement import spread
@@ -538,15 +538,15 @@ def freeze(ha_cluster):
 
 class TestProbesOfAFrozenApiServer:
     def test_direct_reads_time_out(self, freeze):
-        assert freeze.reads.outcomes[Outcome.TIMEOUT] > 3
+        assert freeze.reads.outcomes[RequestOutcome.TIMEOUT] > 3
 
     def test_the_recovery_time_is_measured(self, freeze):
         assert freeze.reads.recovery
         assert freeze.reads.recovery.bounded
 
     def test_each_successful_write_is_read_back(self, freeze):
-        assert freeze.writes.outcomes[Outcome.OK] > 5
-        assert freeze.writes.outcomes[Outcome.WRONG] == 0
+        assert freeze.writes.outcomes[RequestOutcome.OK] > 5
+        assert freeze.writes.outcomes[RequestOutcome.WRONG] == 0
 
     def test_the_write_probe_deletes_its_namespace(self, ha_cluster, freeze):
         (probe_namespace,) = [name for name in freeze.namespaces if name.startswith("k8sha-probe")]

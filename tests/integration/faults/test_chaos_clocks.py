@@ -18,7 +18,7 @@ from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Run, nonce
 from pytest_k8sha.systems.chaos_mesh import effects
-from pytest_k8sha.systems.chaos_mesh.embedded_experiments import Part
+from pytest_k8sha.systems.chaos_mesh.embedded_experiments import EmbeddedExperiment
 from tests.beside import served
 from tests.conftest import KeptCluster
 
@@ -85,11 +85,15 @@ def test_a_wrong_clock_is_reported_by_the_server_itself(
     cluster = Cluster(local_cluster.state, Registry().get("local"), run=run, private=tmp_path)
     made = pod(cluster, server.server_port)
     try:
-        clock = effects.meter(cluster, Part("TimeChaos", {"timeOffset": "-1h"}), [made])
+        clock = effects.meter(
+            cluster, EmbeddedExperiment("TimeChaos", {"timeOffset": "-1h"}), [made]
+        )
         assert clock is not None
         clock.before()
         assert clock.look().holds is False
-        cut = effects.meter(cluster, Part("NetworkChaos", {"action": "partition"}), [made])
+        cut = effects.meter(
+            cluster, EmbeddedExperiment("NetworkChaos", {"action": "partition"}), [made]
+        )
         assert cut is not None
         cut.before()  # a pod that has no such page has answered
         assert cut.look().holds is False

@@ -22,7 +22,7 @@ from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety import journal as journals
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.availability import availability
-from pytest_k8sha.faults.probes.sample import Answer, Outcome
+from pytest_k8sha.faults.probes.sample import ProbeResponse, RequestOutcome
 from pytest_k8sha.faults.probes.target import Target
 from tests.integration.helpers.name_server import answer
 
@@ -44,7 +44,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
 def test_the_interval_holds_outages_of_known_length() -> None:
     """A sample of benchmarks/probes.py: each kind of outage at three lengths lies within [lo, hi], and is recognised
     for what it is."""
-    words = {"refused": Outcome.REFUSED, "reset": Outcome.RESET}
+    words = {"refused": RequestOutcome.REFUSED, "reset": RequestOutcome.RESET}
     runs = prove(
         [(kind, length) for length in (0.5, 0.12, 0.0) for kind in KINDS], 4, rate=20, timeout=0.2
     )
@@ -52,7 +52,7 @@ def test_the_interval_holds_outages_of_known_length() -> None:
     for run in runs:
         if run.length > 0.4:
             assert any(
-                words.get(run.kind, Outcome.TIMEOUT) in window.outcomes
+                words.get(run.kind, RequestOutcome.TIMEOUT) in window.outcomes
                 for window in run.outage.windows
             )
     assert len(runs) == 12
@@ -129,7 +129,7 @@ def test_what_an_answer_must_hold(server: Server) -> None:
     """Nonce, word, header and parser: an HTTP 200 that lacks one is a wrong answer; the instance is told."""
     base = server.url(3).partition("?")[0]
 
-    def who(answer: Answer) -> str | None:
+    def who(answer: ProbeResponse) -> str | None:
         return answer.headers["x-instance"].upper() if "x-" in answer.body else None
 
     good = [

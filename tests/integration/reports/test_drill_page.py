@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.continuity.drill_record import Step, load
+from pytest_k8sha.disaster_recovery.continuity.drill_record import StepEntry, load
 from pytest_k8sha.reports import drill
 from tests.integration.helpers.browser import (
     LAPTOP,
@@ -51,10 +51,12 @@ OUT_OF_VIEW = """() => [...document.querySelectorAll('.tag, tbody td, dd, .cause
 def report(tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("drill")
     (result,) = load(write_drill(folder, rto=(70.2, 71), diagnosis=DIAGNOSIS))
-    result.steps["4"] = Step(
+    result.steps["4"] = StepEntry(
         id="1.rollback.1", name="Undo", kind="experiment", verdict=Verdict.INCONCLUSIVE
     )
-    result.steps["5"] = Step(id="after.1", name="The shop accepts orders again", kind="snapshot")
+    result.steps["5"] = StepEntry(
+        id="after.1", name="The shop accepts orders again", kind="snapshot"
+    )
     return drill.write(result, folder)
 
 

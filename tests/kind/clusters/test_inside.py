@@ -16,7 +16,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.sample import RequestOutcome
 from tests.kind import kind_clusters
 from tests.kind.kind_clusters import Images
 
@@ -82,13 +82,15 @@ def test_a_silence_is_measured_by_a_pod(web: Web) -> None:
     assert outage.longest.lo <= truth.most
     assert truth.least <= outage.longest.hi
     assert outage.longest.lo > 0
-    assert outage.outcomes[Outcome.TIMEOUT] > 3
+    assert outage.outcomes[RequestOutcome.TIMEOUT] > 3
     assert set(outage.instances) == {web.name}
     whole = probe.outage()
     assert whole.failed == outage.failed
     assert whole.missed > outage.missed + 10
     assert all(
-        s.scheduled <= s.sent <= s.done for s in whole.samples if s.outcome is not Outcome.MISSED
+        s.scheduled <= s.sent <= s.done
+        for s in whole.samples
+        if s.outcome is not RequestOutcome.MISSED
     )
 
 

@@ -9,7 +9,10 @@ import pytest
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.rules.tenancy.network.probing.agnhost import Agent
-from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import Expected, Outcome
+from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
+    ConnectionOutcome,
+    Expected,
+)
 from pytest_k8sha.rules.tenancy.network.probing.probe_pods import CONTROL
 from pytest_k8sha.suites.tenancy.network_isolation.cases import PolicyTestBed
 from pytest_k8sha.suites.tenancy.network_isolation.convergence import stopwatch
@@ -27,7 +30,7 @@ def field(kind_cluster: Cluster) -> Iterator[PolicyTestBed]:
 def test_every_way_works_without_policies(field: PolicyTestBed) -> None:
     """The positive control: 324 of 324 ways are open, each with its nonce back, and the agent lost none."""
     assert len(field.ways) == 324
-    assert {seen.outcome for seen in field.lifted.values()} == {Outcome.OPEN}
+    assert {seen.outcome for seen in field.lifted.values()} == {ConnectionOutcome.OPEN}
 
 
 @pytest.mark.parametrize("path", CASES, ids=lambda p: p.stem)

@@ -25,7 +25,7 @@ from pytest_k8sha.drills.outage_causes.workload_causes import Namespace, Nodes, 
 from pytest_k8sha.drills.spec import DrillSpec
 from pytest_k8sha.faults.probes.objective import Clause
 from pytest_k8sha.faults.probes.outage import Fault
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 from tests.unit.disaster_recovery.databases.fakes import Member, World, primary, replica
 
 NOW = datetime(2026, 3, 10, 9, tzinfo=UTC)
@@ -259,7 +259,7 @@ def kept(
             time,
             time,
             time + 0.01,
-            Outcome.ERROR if 10 < time < back else Outcome.OK,
+            RequestOutcome.ERROR if 10 < time < back else RequestOutcome.OK,
             detail="HTTP 503",
         )
         for k, time in enumerate(times)

@@ -16,7 +16,7 @@ from pytest_k8sha.faults.probes.data_loss import writes
 from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
 from pytest_k8sha.faults.probes.objective import Clause
 from pytest_k8sha.faults.probes.outage import Fault
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -26,11 +26,11 @@ RTO, RPO = Clause("rto", "<=", 30, ""), Clause("rpo", "<=", 0, "")
 
 
 def monitor(
-    is_down: Callable[[float], bool], *faults: float, outcome: Outcome = Outcome.ERROR
+    is_down: Callable[[float], bool], *faults: float, outcome: RequestOutcome = RequestOutcome.ERROR
 ) -> Monitor:
     """Of 100 seconds with five samples each."""
     samples = [
-        Sample(k, k / 5, k / 5, k / 5 + 0.01, outcome if is_down(k / 5) else Outcome.OK)
+        Sample(k, k / 5, k / 5, k / 5 + 0.01, outcome if is_down(k / 5) else RequestOutcome.OK)
         for k in range(1, 500)
     ]
     return Monitor(
@@ -62,7 +62,7 @@ def monitor(
         ),
         pytest.param(monitor(lambda t: t >= 90, 90), 1000, Verdict.INCONCLUSIVE, id="not back yet"),
         pytest.param(
-            monitor(lambda t: 9 < t < 60, 10, outcome=Outcome.MISSED),
+            monitor(lambda t: 9 < t < 60, 10, outcome=RequestOutcome.MISSED),
             40,
             Verdict.INCONCLUSIVE,
             id="blind",

@@ -6,7 +6,7 @@ import pytest
 
 from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.failover.plan import Member
+from pytest_k8sha.disaster_recovery.failover.plan import FailoverMember
 from pytest_k8sha.drills import files, standby
 from tests.drill_files import drill_file
 from tests.webhook import webhook
@@ -36,7 +36,7 @@ def test_the_weakest_service_decides(counts, observed, verdicts) -> None:
 
 def test_a_refused_request_does_not_show_a_cold_standby() -> None:
     with webhook() as hook:
-        member = Member(priority=2, url=hook.url)
+        member = FailoverMember(priority=2, url=hook.url)
     assert standby.judge("west", standby._by_request(member), "warm").verdict is INCONCLUSIVE
 
 

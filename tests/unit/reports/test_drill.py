@@ -17,7 +17,7 @@ from pytest_k8sha.disaster_recovery.continuity.drill_record import (
     Diagnosis,
     Event,
     Objective,
-    Step,
+    StepEntry,
     load,
 )
 from pytest_k8sha.reports import controls, drill
@@ -118,10 +118,11 @@ def test_a_failed_step_is_on_the_page_and_its_name_stays_text(tmp_path: Path) ->
     """Also when it is the last of many."""
     (result,) = load(write_drill(tmp_path))
     result.steps = {
-        str(n): Step(id=str(n), name="wait", kind="wait", verdict=Verdict.PASSED) for n in range(40)
+        str(n): StepEntry(id=str(n), name="wait", kind="wait", verdict=Verdict.PASSED)
+        for n in range(40)
     }
     result.id = "</style><script>"
-    result.steps["40"] = Step(id="40", name="<script>", kind="command", verdict=Verdict.FAILED)
+    result.steps["40"] = StepEntry(id="40", name="<script>", kind="command", verdict=Verdict.FAILED)
     page = drill.render(result)
     assert "<script" not in page
     assert re.search(r"14 of 41 shown.*40 &lt;script&gt; command", signed_pages(page))

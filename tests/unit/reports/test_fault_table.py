@@ -21,7 +21,13 @@ from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.hash_chain import Record
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.disaster_recovery.continuity import drill_record
-from pytest_k8sha.disaster_recovery.continuity.drill_record import End, Event, Objective, Plan, Step
+from pytest_k8sha.disaster_recovery.continuity.drill_record import (
+    End,
+    Event,
+    Objective,
+    Plan,
+    StepEntry,
+)
 from pytest_k8sha.reports.fault_table import commands, trials
 from pytest_k8sha.reports.fault_table.table import fault_table
 from pytest_k8sha.reports.history.build import build
@@ -234,7 +240,7 @@ def drill(
             digest=sha256(source).hexdigest(),
             objectives=(Objective(name="rto", limit=60),),
         ),
-        Step(
+        StepEntry(
             id="1",
             name="Fault",
             kind="experiment",

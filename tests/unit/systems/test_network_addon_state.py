@@ -21,7 +21,7 @@ from pytest_k8sha.rules.lint.containers.pods import Scope
 from pytest_k8sha.systems.calico import checks as calico
 from pytest_k8sha.systems.cilium import checks as cilium
 from pytest_k8sha.systems.cilium import cluster_mesh, node_status, policy_rules
-from pytest_k8sha.systems.cilium.cluster_mesh import AFFINITY, GLOBAL, SHARED, Member
+from pytest_k8sha.systems.cilium.cluster_mesh import AFFINITY, GLOBAL, SHARED, ClusterMeshMember
 from pytest_k8sha.systems.cilium.flow_relays import connected_nodes
 from pytest_k8sha.systems.cilium.network_components import holder_among
 
@@ -176,7 +176,7 @@ def test_a_global_service(
 
 
 def test_the_identities_of_two_clusters() -> None:
-    east = Member("east", "1", "255", frozenset())
+    east = ClusterMeshMember("east", "1", "255", frozenset())
     others = [
         ("west", "2", "255"),
         ("west", "1", "255"),
@@ -184,7 +184,7 @@ def test_the_identities_of_two_clusters() -> None:
         ("west", "2", "511"),
     ]
     codes = [
-        cluster_mesh.compare_identities(east, Member(*other, frozenset()), "b").code
+        cluster_mesh.compare_identities(east, ClusterMeshMember(*other, frozenset()), "b").code
         for other in others
     ]
     assert codes == ["", "same-id", "same-name", "limits-differ"]

@@ -19,7 +19,7 @@ LONGEST_MESSAGE = 20_000
 
 
 @dataclass(frozen=True)
-class Answer:
+class ApiResponse:
     """A response. The names in ``headers`` are lower case. The ``body`` of a rejection has its reason and message."""
 
     status: int

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.providers.local import egress, kubeconfigs
 from pytest_k8sha.clusters.providers.local.kubeconfigs import CLIENTS
-from pytest_k8sha.clusters.providers.local.layout import ETCD_SOCKET, Layout, Member
+from pytest_k8sha.clusters.providers.local.layout import ETCD_SOCKET, ControlPlaneMember, Layout
 from pytest_k8sha.core.runtime.processes import usable_cores
 
 if TYPE_CHECKING:
@@ -124,7 +124,7 @@ class _Writer:
         kubeconfigs.write(path, name=self._layout.name, server=server, pki=self._pki, client=client)
         return path
 
-    def etcd(self, member: Member) -> Command:
+    def etcd(self, member: ControlPlaneMember) -> Command:
         peers = ",".join(f"member-{m.index}={m.peer_url}" for m in self._layout.members)
         client = f"https://127.0.0.1:{member.etcd_client}"
         client_tls = {
@@ -158,7 +158,7 @@ class _Writer:
             ETCD, member.index, {**flags, **_parse_flags(self._options.etcd_args)}, env=env
         )
 
-    def apiserver(self, member: Member) -> Command:
+    def apiserver(self, member: ControlPlaneMember) -> Command:
         options = self._options
         pki = self._pki
         flags: dict[str, object] = {
@@ -206,7 +206,7 @@ class _Writer:
             "disable-admission-plugins": _list_flag(options.admission_off),
         }
 
-    def _etcd_client_flags(self, member: Member) -> dict[str, object]:
+    def _etcd_client_flags(self, member: ControlPlaneMember) -> dict[str, object]:
         """Returns the flags with which an API server reaches its member of etcd, through its proxy if any."""
         port = member.store_proxy or member.etcd_client
         return {
@@ -270,7 +270,7 @@ class _Writer:
             "resources": resources,
         }
 
-    def controller_manager(self, member: Member) -> Command:
+    def controller_manager(self, member: ControlPlaneMember) -> Command:
         options = self._options
         pki = self._pki
         kubeconfig = self._kubeconfig(
@@ -301,7 +301,7 @@ class _Writer:
             CONTROLLER_MANAGER, member.index, flags, hostname=self._layout.hostname(member)
         )
 
-    def scheduler(self, member: Member) -> Command:
+    def scheduler(self, member: ControlPlaneMember) -> Command:
         kubeconfig = self._kubeconfig(
             "scheduler", f"https://127.0.0.1:{member.api}", f"-{member.index}"
         )

@@ -17,7 +17,7 @@ ETCD_SOCKET = "etcd:1"
 
 
 @dataclass(frozen=True)
-class Member:
+class ControlPlaneMember:
     """One control-plane member: its ports on 127.0.0.1 and the address that it advertises."""
 
     index: int
@@ -60,7 +60,7 @@ class Layout:
     name: str
     place: Path
     stable: int
-    members: tuple[Member, ...]
+    members: tuple[ControlPlaneMember, ...]
 
     @classmethod
     def of(
@@ -76,7 +76,9 @@ class Layout:
         for index in range(members):
             api = stable if members == 1 else next(rest)
             planned.append(
-                Member(index, api, *(next(rest) for _ in range(_ports_of_one(links=links) - 1)))
+                ControlPlaneMember(
+                    index, api, *(next(rest) for _ in range(_ports_of_one(links=links) - 1))
+                )
             )
 
         return cls(name, folder, stable, tuple(planned))
@@ -113,7 +115,7 @@ class Layout:
     def kubeconfig(self) -> Path:
         return self.place / "kubeconfig"
 
-    def hostname(self, member: Member) -> str:
+    def hostname(self, member: ControlPlaneMember) -> str:
         """The name of the host that a member's programs believe to be on."""
         return f"{self.name}-{member.index}"
 

@@ -19,7 +19,7 @@ from pytest_k8sha.clusters.providers.base import ClusterState, Request
 from pytest_k8sha.clusters.providers.local import commands, layout, ports
 from pytest_k8sha.clusters.providers.local.components import server_gates
 from pytest_k8sha.clusters.providers.local.control import Control, SupervisorGone, end_supervisor
-from pytest_k8sha.clusters.providers.local.layout import Layout, Member
+from pytest_k8sha.clusters.providers.local.layout import ControlPlaneMember, Layout
 from pytest_k8sha.core import clock, wait
 from pytest_k8sha.core.errors import K8shaError, StartFailed, WaitTimeout
 from pytest_k8sha.core.model import Impact
@@ -286,7 +286,7 @@ def _python_path() -> str:
     return os.pathsep.join(folders)
 
 
-def _link_ports(member: Member) -> dict[str, Any]:
+def _link_ports(member: ControlPlaneMember) -> dict[str, Any]:
     """Returns the arguments of `links.MemberPorts`."""
     return {
         "address": member.advertised,

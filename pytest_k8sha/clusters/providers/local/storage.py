@@ -21,7 +21,7 @@ from pytest_k8sha.clusters.providers.local import commands
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.etcd import EtcdAccess
     from pytest_k8sha.clusters.providers.local.control import Control
-    from pytest_k8sha.clusters.providers.local.layout import Layout, Member
+    from pytest_k8sha.clusters.providers.local.layout import ControlPlaneMember, Layout
     from pytest_k8sha.clusters.providers.local.programs import EtcdTools
 
 _OTHERS = (commands.KWOK, commands.SCHEDULER, commands.CONTROLLER_MANAGER, commands.APISERVER)
@@ -52,7 +52,9 @@ class LocalStorage:
     def alone(self, member: int) -> list[str]:
         return self._flags(self._plan.members[member], (self._plan.members[member],))
 
-    def _flags(self, new_member: Member, members: tuple[Member, ...]) -> list[str]:
+    def _flags(
+        self, new_member: ControlPlaneMember, members: tuple[ControlPlaneMember, ...]
+    ) -> list[str]:
         peers = {f"member-{m.index}": m.peer_url for m in members}
         name = f"member-{new_member.index}"
         return [

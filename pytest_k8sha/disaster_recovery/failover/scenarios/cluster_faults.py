@@ -27,7 +27,7 @@ from pytest_k8sha.faults.probes.outage import Fault
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.disaster_recovery.failover.plan import Loss, Member
+    from pytest_k8sha.disaster_recovery.failover.plan import FailoverMember, Loss
 
 TIMEOUT = 30.0
 """Timeout in seconds for an action of the plan."""
@@ -36,7 +36,7 @@ _PROBE_TIMEOUT = 1.0
 
 
 @dataclass(frozen=True)
-class Part:
+class ClusterPart:
     """A part of a cluster that can fail: control-plane ``components``, and ``actions`` that the plan defines."""
 
     name: str
@@ -45,11 +45,11 @@ class Part:
     actions: tuple[str, ...] = ()
 
 
-CLUSTER = Part("cluster", "the loss of the whole cluster", COMPONENTS, ("workload",))
-SERVERS = Part("servers", "the loss of its API servers", ("kube-apiserver",))
-WORKLOAD = Part("workload", "the loss of the service in it", actions=("workload",))
-PATH = Part("path", "the loss of the network to it", actions=("path",))
-ANSWERS = Part("answers", "the loss of the way back from it", actions=("answers",))
+CLUSTER = ClusterPart("cluster", "the loss of the whole cluster", COMPONENTS, ("workload",))
+SERVERS = ClusterPart("servers", "the loss of its API servers", ("kube-apiserver",))
+WORKLOAD = ClusterPart("workload", "the loss of the service in it", actions=("workload",))
+PATH = ClusterPart("path", "the loss of the network to it", actions=("path",))
+ANSWERS = ClusterPart("answers", "the loss of the way back from it", actions=("answers",))
 
 
 class _Spec(Spec):
@@ -65,7 +65,7 @@ class _Spec(Spec):
         return Choice(count=None, percent=None)
 
 
-class SiteOrder(ExperimentSpec):
+class TitledExperimentSpec(ExperimentSpec):
     """An experiment spec with a custom title."""
 
     spec: _Spec
@@ -87,7 +87,9 @@ class ClusterLossExperiment(Experiment):
         return Fault(self.spec.title, *self.engine.span)
 
 
-def experiment(cluster: Cluster, member: Member, part: Part, folder: Path) -> ClusterLossExperiment:
+def experiment(
+    cluster: Cluster, member: FailoverMember, part: ClusterPart, folder: Path
+) -> ClusterLossExperiment:
     """Returns the experiment that makes a part of a cluster fail. ``folder`` contains the plan file.
 
     Raises `NotEvaluated` if the plan does not define an action that the fault needs.
@@ -104,7 +106,7 @@ def experiment(cluster: Cluster, member: Member, part: Part, folder: Path) -> Cl
 
     # Defining a fault in the plan counts as consent to it.
     spec = {"action": "lose", "blastRadius": "100%", "accept": ["foreign"]}
-    order = SiteOrder.model_validate(
+    order = TitledExperimentSpec.model_validate(
         {"metadata": {"name": f"lose-{part.name}"}, "spec": spec, "said": part.title}
     )
     return ClusterLossExperiment(cluster, order, SiteEngine(cluster, part, planned, folder))
@@ -116,7 +118,7 @@ class SiteEngine(MembersEngine):
     name = "site"
 
     def __init__(
-        self, cluster: Cluster, part: Part, losses: Mapping[str, Loss], folder: Path
+        self, cluster: Cluster, part: ClusterPart, losses: Mapping[str, Loss], folder: Path
     ) -> None:
         super().__init__(cluster)
         self._part = part

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.failover.mechanisms.base import Mechanism, Status
     from pytest_k8sha.disaster_recovery.failover.scenarios.cluster_faults import (
         ClusterLossExperiment,
-        Part,
+        ClusterPart,
     )
 
 _READY_TIMEOUT = 60.0
@@ -88,7 +88,7 @@ class DrillEnvironment:
         """The name of the standby that takes over."""
         return self.plan.names[1]
 
-    def experiment(self, name: str, part: Part) -> ClusterLossExperiment:
+    def experiment(self, name: str, part: ClusterPart) -> ClusterLossExperiment:
         """Returns the experiment that makes a part of the member ``name`` fail."""
         return cluster_faults.experiment(
             self.clusters[name], self.plan.members[name], part, self.base
@@ -110,7 +110,7 @@ class DrillEnvironment:
         }
         return Traffic(self.plan.service, direct_urls, self.folder, self.clusters[self.primary])
 
-    def alert_watcher(self, part: Part) -> AbstractContextManager[AlertWatcher | None]:
+    def alert_watcher(self, part: ClusterPart) -> AbstractContextManager[AlertWatcher | None]:
         """Returns a watch on the plan's alerts. They apply only to the loss of a whole cluster."""
         alerts = self.plan.alerts
         if alerts and part is cluster_faults.CLUSTER:

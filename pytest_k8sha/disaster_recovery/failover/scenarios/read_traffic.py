@@ -21,7 +21,7 @@ from pytest_k8sha.faults.probes.clients.protocols import KEPT
 from pytest_k8sha.faults.probes.data_loss.split_brain import AcknowledgedWrite
 from pytest_k8sha.faults.probes.measurement import Measurement
 from pytest_k8sha.faults.probes.outage import Fault, Outage
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.faults.probes.target import Target
 
 if TYPE_CHECKING:
@@ -110,7 +110,7 @@ class ReadTraffic(Traffic):
         sent = [
             sample
             for sample in completed
-            if sample.outcome is not Outcome.MISSED and sample.sent >= since
+            if sample.outcome is not RequestOutcome.MISSED and sample.sent >= since
         ]
         failed = [index for index, sample in enumerate(sent) if not sample.ok]
         needed = max(STREAK, GAPS * (failed[-1] - failed[0]) // len(failed)) if failed else STREAK

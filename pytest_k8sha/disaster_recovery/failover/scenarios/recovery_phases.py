@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.disaster_recovery.backup.reliability import Rta
 from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.sample import RequestOutcome
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.failover.scenarios.scenarios import Trial
@@ -31,7 +31,9 @@ def parts(trial: Trial) -> Rta:
     samples = [*trial.reads.samples, *trial.writes.samples]
     during_fault = (sample for sample in samples if loss.start <= sample.done < restored)
     failed = [
-        sample.done for sample in during_fault if sample.outcome not in {Outcome.OK, Outcome.MISSED}
+        sample.done
+        for sample in during_fault
+        if sample.outcome not in {RequestOutcome.OK, RequestOutcome.MISSED}
     ]
     if not failed:
         raise Inconclusive("no user request failed, so there was nothing to recover from")

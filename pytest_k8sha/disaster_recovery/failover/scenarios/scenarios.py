@@ -17,7 +17,7 @@ from pytest_k8sha.disaster_recovery.failover.scenarios.cluster_faults import (
     ANSWERS,
     PATH,
     SERVERS,
-    Part,
+    ClusterPart,
 )
 from pytest_k8sha.disaster_recovery.failover.scenarios.mechanism_watch import Watch
 from pytest_k8sha.disaster_recovery.failover.scenarios.read_traffic import NAME_THE_MEMBER
@@ -40,7 +40,7 @@ _MARGIN = 2.0
 """Seconds to wait beyond an objective, so that it is certainly missed."""
 
 
-def lose(stage: DrillEnvironment, part: Part) -> Trial:
+def lose(stage: DrillEnvironment, part: ClusterPart) -> Trial:
     """Breaks a part of the primary, waits for a failover or the RTO, restores the part, and fails back.
 
     Before restoring, also waits until the plan's alerts have notified a receiver or are late. Raises what

@@ -12,7 +12,7 @@ from pytest_k8sha.disaster_recovery.failover.scenarios.traffic import RATE
 from pytest_k8sha.faults.probes.data_loss.split_brain import AcknowledgedWrite, writer_terms
 from pytest_k8sha.faults.probes.interval import Interval, worst
 from pytest_k8sha.faults.probes.outage import Fault, Outage, span
-from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.sample import RequestOutcome
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.failover.scenarios.alert_watch import AlertWatcher
@@ -101,7 +101,7 @@ class Trial:
         """Whether a user request failed between the first fault and ``until``."""
         samples = [sample for outage in self.outages.values() for sample in outage.samples]
         begun = self.fault.start
-        harmless = {Outcome.OK, Outcome.MISSED}
+        harmless = {RequestOutcome.OK, RequestOutcome.MISSED}
         return any(
             begun <= sample.done < until and sample.outcome not in harmless for sample in samples
         )

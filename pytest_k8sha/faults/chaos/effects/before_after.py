@@ -59,7 +59,7 @@ REACHED = ("refused", "reset", "EOF")
 
 
 @dataclass
-class Answer:
+class AttemptResult:
     """The result of one attempt.
 
     ``said`` is a description for messages. ``text`` is the response, to compare with the baseline. ``silent`` means
@@ -85,7 +85,7 @@ class BeforeAfterMeter(TargetsMeter):
     def __init__(self, effect: Effect, *, by: float = 0.0) -> None:
         self._effect = effect
         self._by = by
-        self._baseline: dict[str, Answer] = {}
+        self._baseline: dict[str, AttemptResult] = {}
         # Reuse the threads: a new thread must open a connection, which would slow its first response.
         self._threads = ThreadPoolExecutor(MAX_PARALLEL, thread_name_prefix="k8sha-try")
 
@@ -93,7 +93,7 @@ class BeforeAfterMeter(TargetsMeter):
         """Returns one name for each target."""
         raise NotImplementedError
 
-    def attempt(self, name: str) -> Answer:
+    def attempt(self, name: str) -> AttemptResult:
         """Makes one attempt. Raises `Inconclusive` if it could not be made."""
         raise NotImplementedError
 
@@ -103,7 +103,7 @@ class BeforeAfterMeter(TargetsMeter):
             zip(names, self._threads.map(self._measure_baseline, names), strict=True)
         )
 
-    def _measure_baseline(self, name: str) -> Answer:
+    def _measure_baseline(self, name: str) -> AttemptResult:
         try:
             return eventually(
                 partial(self._median_attempt, name),
@@ -117,7 +117,7 @@ class BeforeAfterMeter(TargetsMeter):
                 f"{name} did not work before the fault either: {error.last}"
             ) from error
 
-    def _median_attempt(self, name: str) -> Answer:
+    def _median_attempt(self, name: str) -> AttemptResult:
         """Returns the median of several attempts, or the first failed one. Raises `Inconclusive` if responses vary even
         without a fault, so that a change could not be detected."""
         attempts = []
@@ -125,7 +125,7 @@ class BeforeAfterMeter(TargetsMeter):
             try:
                 attempts.append(self.attempt(name))
             except Inconclusive as error:
-                return Answer(worked=False, seconds=0.0, said=str(error))
+                return AttemptResult(worked=False, seconds=0.0, said=str(error))
             if not attempts[-1].worked:
                 return attempts[-1]
 
@@ -172,7 +172,7 @@ class BeforeAfterMeter(TargetsMeter):
             timeout = max(RESPONSE_TIMEOUT, 10 * baseline.seconds)
         return timeout + 2 * self._by
 
-    def _compare(self, baseline: Answer, now: Answer) -> tuple[bool, str]:
+    def _compare(self, baseline: AttemptResult, now: AttemptResult) -> tuple[bool, str]:
         """Returns whether an attempt shows the effect, and a description of it."""
         if self._effect == "fails":
             return not now.worked, now.said
@@ -215,7 +215,7 @@ class Proxied(BeforeAfterMeter):
             raise Inconclusive(f"{', '.join(without_port)} declares no TCP port to probe")
         super().before()
 
-    def attempt(self, name: str) -> Answer:
+    def attempt(self, name: str) -> AttemptResult:
         path = proxied(name, self._pods[name], self._path)
         deadline = clock.Deadline(self._timeout(name))
         try:
@@ -224,7 +224,7 @@ class Proxied(BeforeAfterMeter):
         except TransportError as error:
             spent = deadline.spent
             self._require_api_server(error)
-            return Answer(
+            return AttemptResult(
                 worked=False,
                 seconds=spent,
                 said=f"no answer ({error.kind})",
@@ -239,9 +239,13 @@ class Proxied(BeforeAfterMeter):
                 raise Inconclusive(
                     f"the API server did not contact the pod: {description}"
                 ) from error
-            return Answer(not unreached, deadline.spent, description, str(error.status), silent)
+            return AttemptResult(
+                not unreached, deadline.spent, description, str(error.status), silent
+            )
 
-        return Answer(worked=True, seconds=deadline.spent, said="answered", text=str(text)[:200])
+        return AttemptResult(
+            worked=True, seconds=deadline.spent, said="answered", text=str(text)[:200]
+        )
 
     def _require_api_server(self, error: TransportError) -> None:
         """Raises `Inconclusive` if the API server does not respond either, because a missing response then proves
@@ -311,11 +315,11 @@ class Commands(BeforeAfterMeter):
     def names(self) -> list[str]:
         return list(self._commands)
 
-    def attempt(self, name: str) -> Answer:
+    def attempt(self, name: str) -> AttemptResult:
         return run(self._cluster, self._commands[name])
 
 
-def run(cluster: Cluster, command: Command) -> Answer:
+def run(cluster: Cluster, command: Command) -> AttemptResult:
     """Runs a command in a pod. Raises `Inconclusive` if it cannot be run or does not finish in time."""
     pod = command.pod
     namespace = command.namespace
@@ -334,4 +338,4 @@ def run(cluster: Cluster, command: Command) -> Answer:
         raise Inconclusive(f"the command could not be run: {error}") from error
 
     description = f"exit code {result.code}: {(result.stderr or result.stdout).strip()[:200]}"
-    return Answer(result.code == 0, deadline.spent, description, result.stdout.strip()[:200])
+    return AttemptResult(result.code == 0, deadline.spent, description, result.stdout.strip()[:200])

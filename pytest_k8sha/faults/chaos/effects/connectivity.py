@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.faults.chaos.effects.before_after import (
-    Answer,
+    AttemptResult,
     BeforeAfterMeter,
     Command,
     port_of,
@@ -95,7 +95,7 @@ class Paths(BeforeAfterMeter):
     def names(self) -> list[str]:
         return list(self._paths)
 
-    def attempt(self, name: str) -> Answer:
+    def attempt(self, name: str) -> AttemptResult:
         if name in self._commands:
             return run(self._cluster, self._commands[name])
 

@@ -20,13 +20,13 @@ from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, TransportErro
 from pytest_k8sha.core.model import Impact, Run
 from pytest_k8sha.core.safety.guard import Guard
 from pytest_k8sha.faults.probes.clients.protocols import NONCE, Result
-from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.sample import RequestOutcome
 
 _OUTCOME_OF_TRANSPORT_ERROR = {
-    "refused": Outcome.REFUSED,
-    "reset": Outcome.RESET,
-    "timeout": Outcome.TIMEOUT,
-    "truncated": Outcome.WRONG,
+    "refused": RequestOutcome.REFUSED,
+    "reset": RequestOutcome.RESET,
+    "timeout": RequestOutcome.TIMEOUT,
+    "truncated": RequestOutcome.WRONG,
 }
 _CLOSE_CONNECTION = {"Connection": "close"}
 """With reused connections, each thread would see the same outage differently."""
@@ -93,13 +93,14 @@ class ApiProbeClient:
             return self._write(nonce, turn)
         except TransportError as error:
             return Result(
-                _OUTCOME_OF_TRANSPORT_ERROR.get(error.kind, Outcome.ERROR), detail=str(error)[:200]
+                _OUTCOME_OF_TRANSPORT_ERROR.get(error.kind, RequestOutcome.ERROR),
+                detail=str(error)[:200],
             )
         except EnvironmentFailure as error:  # no credentials, so nothing was sent
-            return Result(Outcome.MISSED, detail=str(error)[:200])
+            return Result(RequestOutcome.MISSED, detail=str(error)[:200])
         except ApiError as error:
             # 401 is about the login, not the service. Many missed samples do not pass either.
-            outcome = Outcome.MISSED if error.status == 401 else Outcome.ERROR
+            outcome = RequestOutcome.MISSED if error.status == 401 else RequestOutcome.ERROR
             return Result(
                 outcome, detail=f"HTTP {error.status} {error.reason}: {error.message}"[:200]
             )
@@ -110,9 +111,9 @@ class ApiProbeClient:
         uid = response["metadata"]["uid"] if isinstance(response, dict) else ""
         if uid not in self._config["uids"]:
             return Result(
-                Outcome.WRONG, detail=f"another cluster answers: {uid or response!r}"[:200]
+                RequestOutcome.WRONG, detail=f"another cluster answers: {uid or response!r}"[:200]
             )
-        return Result(Outcome.OK)
+        return Result(RequestOutcome.OK)
 
     def _write(self, nonce: str, turn: int) -> Result:
         """Writes the nonce to a ConfigMap and reads it back. Each round over all ConfigMaps uses the next key."""
@@ -125,8 +126,8 @@ class ApiProbeClient:
         response = self._request("GET", path)
         stored = (response.get("data") or {}).get(field, "") if isinstance(response, dict) else ""
         if stored != nonce:
-            return Result(Outcome.WRONG, detail=f"read back {stored!r}, wrote {nonce!r}")
-        return Result(Outcome.OK)
+            return Result(RequestOutcome.WRONG, detail=f"read back {stored!r}, wrote {nonce!r}")
+        return Result(RequestOutcome.OK)
 
     def _rehearse(self, nonce: str) -> Result:
         """Sends a dry-run write, whose response must contain the nonce."""
@@ -139,11 +140,13 @@ class ApiProbeClient:
         except ApiError as error:
             if error.status not in GONE:
                 raise
-            return Result(Outcome.MISSED, detail=f"HTTP {error.status} {error.reason}")
+            return Result(RequestOutcome.MISSED, detail=f"HTTP {error.status} {error.reason}")
 
         if nonce not in json.dumps(response):
-            return Result(Outcome.WRONG, detail="the response does not contain what was written")
-        return Result(Outcome.OK)
+            return Result(
+                RequestOutcome.WRONG, detail="the response does not contain what was written"
+            )
+        return Result(RequestOutcome.OK)
 
     def _request(
         self, method: str, path: str, body: Any = None, query: Mapping[str, Any] | None = None

@@ -11,7 +11,7 @@ from typing import Any
 from pytest_k8sha.faults.calls.fault import GRPC_STATUSES
 from pytest_k8sha.faults.probes.clients import http2_request
 from pytest_k8sha.faults.probes.clients.protocols import LONGEST, Address, Result, tls_context
-from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.sample import RequestOutcome
 from pytest_k8sha.faults.probes.target import HEALTH_CHECK
 
 _PREFIX = struct.Struct("!?I")
@@ -46,7 +46,7 @@ class GrpcClient:
         code = response.headers.get(b"grpc-status")
         if code is None:
             http_status = response.headers.get(b":status", b"")[:3].decode("ascii", "replace")
-            return Result(Outcome.ERROR, detail=f"HTTP {http_status} without a gRPC status")
+            return Result(RequestOutcome.ERROR, detail=f"HTTP {http_status} without a gRPC status")
 
         status = _STATUS_NAMES.get(code, "UNKNOWN")
         result = self._judge(status, bytes(response.body))
@@ -55,19 +55,19 @@ class GrpcClient:
     def _judge(self, status: str, body: bytes) -> Result:
         # The server's error message is left out, because it may quote a secret.
         if status != "OK":
-            return Result(Outcome.ERROR, detail=f"gRPC status {status}")
+            return Result(RequestOutcome.ERROR, detail=f"gRPC status {status}")
 
         message = _message_of(body)
         if self._is_health_check:
             state = _HEALTH_STATES.get(message[:2], "UNKNOWN")
             if state != "SERVING":
-                return Result(Outcome.ERROR, detail=f"gRPC health {state}")
+                return Result(RequestOutcome.ERROR, detail=f"gRPC health {state}")
 
         if self._expect.encode() not in message:
             return Result(
-                Outcome.WRONG, detail=f"the response does not contain {self._expect[:60]!r}"
+                RequestOutcome.WRONG, detail=f"the response does not contain {self._expect[:60]!r}"
             )
-        return Result(Outcome.OK)
+        return Result(RequestOutcome.OK)
 
 
 def status_of(result: Result) -> str:

@@ -28,9 +28,9 @@ from pytest_k8sha.core.runtime import descriptors
 from pytest_k8sha.core.runtime.unexpected_errors import describe_unexpected
 from pytest_k8sha.faults.probes.clients.apicalls import client_of
 from pytest_k8sha.faults.probes.clients.keepalive import PipelinedConnection
-from pytest_k8sha.faults.probes.clients.pod_requests import KINDS, PodRequest
+from pytest_k8sha.faults.probes.clients.pod_requests import KINDS, AgnhostRequest
 from pytest_k8sha.faults.probes.clients.protocols import Result
-from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.sample import RequestOutcome
 from pytest_k8sha.rules.tenancy.network.probing.agnhost import dialled
 
 TUNNEL_RATE = 10.0
@@ -153,7 +153,7 @@ class PodProbeClient:
         self._connect = partial(Forward, client, order["pod"], order["namespace"], order["agent"])
         self._rate = float(order["rate"])
         self._timeout = float(order["timeout"])
-        self._target: PodRequest = KINDS[order["asks"]](order)
+        self._target: AgnhostRequest = KINDS[order["asks"]](order)
         self._tunnels: list[AgentTunnel] = []
 
     async def send(self, nonce: str) -> Result:
@@ -166,7 +166,8 @@ class PodProbeClient:
         line = self._idle_line()
         if line is None:
             return Result(
-                Outcome.MISSED, detail=f"no tunnel to the pod: {self._tunnels[0].trouble}"[:200]
+                RequestOutcome.MISSED,
+                detail=f"no tunnel to the pod: {self._tunnels[0].trouble}"[:200],
             )
 
         # The agent handles requests in order: once the ping returns, it has the command too.
@@ -181,14 +182,14 @@ class PodProbeClient:
                 ping_after = _Ping(self._idle_line())
             return self._parse_report(nonce, await answer)
         except ConnectionError as error:
-            return Result(Outcome.MISSED, detail=f"the tunnel to the pod was lost: {error}")
+            return Result(RequestOutcome.MISSED, detail=f"the tunnel to the pod was lost: {error}")
         except asyncio.CancelledError:
             # Timeout. Blame the service only if the command arrived early and a response could have returned.
             arrived_early = ping_before.seen and ping_before.seen - begun <= self._timeout * SLACK
             if arrived_early and ping_after.seen:
-                return Result(Outcome.TIMEOUT, detail=self._target.silence)
+                return Result(RequestOutcome.TIMEOUT, detail=self._target.silence)
             return Result(
-                Outcome.MISSED,
+                RequestOutcome.MISSED,
                 detail="no answer, and the tunnel to the pod was also slow or unresponsive",
             )
 
@@ -199,11 +200,11 @@ class PodProbeClient:
         try:
             status, _, body = read(data, "GET")
             if status != 200:  # the agent sent no request: the name did not resolve
-                return Result(Outcome.ERROR, detail=f"in the pod: {body.strip()}"[:200])
+                return Result(RequestOutcome.ERROR, detail=f"in the pod: {body.strip()}"[:200])
             responses, errors = dialled(body)
         except ValueError as error:
             return Result(
-                Outcome.MISSED, detail=f"the agent's answer cannot be read: {error}"[:200]
+                RequestOutcome.MISSED, detail=f"the agent's answer cannot be read: {error}"[:200]
             )
 
         return self._target.heard(nonce, responses, errors)

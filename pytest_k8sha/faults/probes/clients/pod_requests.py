@@ -23,7 +23,7 @@ from pytest_k8sha.faults.probes.clients.protocols import (
     Result,
     refusal,
 )
-from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.sample import RequestOutcome
 from pytest_k8sha.rules.tenancy.network.probing.agnhost import REFUSED, SILENT, dial
 
 OPENED = ("EOF", "read tcp ", "write tcp ", "transport connection broken")
@@ -50,7 +50,7 @@ TARGET_ERRORS = (
 UNSIGNED = "its certificate was not verified: the probe image does not trust its issuer, and no `ca` is declared"
 
 
-class PodRequest(Protocol):
+class AgnhostRequest(Protocol):
     """One kind of target of the agent: `HttpRequest` for HTTP, `TcpRequest` for TCP, and `DnsRequest` for DNS."""
 
     silence: str
@@ -105,14 +105,14 @@ class RelayedHttpRequest(HttpClient):
 
         result = _failed(match[1])
         if "unknown authority" in match[1] and not self._order["ca"]:
-            return Result(Outcome.MISSED, detail=UNSIGNED)
+            return Result(RequestOutcome.MISSED, detail=UNSIGNED)
         if (
-            result.outcome is Outcome.WRONG
+            result.outcome is RequestOutcome.WRONG
         ):  # any other error is the pod's own, as for a `TcpRequest`
             result.outcome = (
-                Outcome.ERROR
+                RequestOutcome.ERROR
                 if any(phrase in match[1] for phrase in TARGET_ERRORS)
-                else Outcome.MISSED
+                else RequestOutcome.MISSED
             )
         return result
 
@@ -131,26 +131,26 @@ class TcpRequest:
 
     def heard(self, nonce: str, responses: Sequence[str], errors: Sequence[str]) -> Result:  # noqa: ARG002
         if not errors:  # a response, even if empty
-            return Result(Outcome.OK)
+            return Result(RequestOutcome.OK)
 
         # Go's client reports, for example: Get "http://10.0.0.1:5432/NONCE": EOF
         match = re.match(rf'Get "http://[^/"]+/{nonce}": (.*)', errors[0], re.DOTALL)
         # An error about another URL: the port responded with a redirect, so it is open.
         if not match and errors[0].startswith('Get "'):
-            return Result(Outcome.OK)
+            return Result(RequestOutcome.OK)
 
         why = match[1] if match else errors[0]
         if not why.startswith("dial ") and any(phrase in why for phrase in OPENED):
-            return Result(Outcome.OK)
+            return Result(RequestOutcome.OK)
 
         result = _failed(why)
-        if result.outcome is Outcome.TIMEOUT:
-            return Result(Outcome.TIMEOUT, detail=self.silence)
-        if result.outcome is not Outcome.WRONG:
+        if result.outcome is RequestOutcome.TIMEOUT:
+            return Result(RequestOutcome.TIMEOUT, detail=self.silence)
+        if result.outcome is not RequestOutcome.WRONG:
             return result
 
         # Any other error is the pod's own, such as a lack of free ports.
-        return Result(Outcome.MISSED, detail=result.detail)
+        return Result(RequestOutcome.MISSED, detail=result.detail)
 
 
 class DnsRequest(DnsClient):
@@ -167,7 +167,7 @@ class DnsRequest(DnsClient):
 
         data = b"".join(HIDDEN if char == "\ufffd" else char.encode() for char in responses[0])
         if not self._is_mine(data, nonce[:2].encode()):
-            return Result(Outcome.WRONG, detail="a response to another query")
+            return Result(RequestOutcome.WRONG, detail="a response to another query")
         # The response code is hidden if the server offers recursion. A response with an address has no error code.
         response_code = data[3] & 0x0F
         if data[3:4] != HIDDEN and response_code:
@@ -177,13 +177,13 @@ class DnsRequest(DnsClient):
             addresses = list(self._addresses(data))
         except (IndexError, ValueError):  # the length of a record may be hidden
             return Result(
-                Outcome.MISSED, detail="the pod's agent does not show enough of the answer"
+                RequestOutcome.MISSED, detail="the pod's agent does not show enough of the answer"
             )
 
         if addresses:
-            return Result(Outcome.OK)
+            return Result(RequestOutcome.OK)
 
-        return Result(Outcome.WRONG, detail="no address")
+        return Result(RequestOutcome.WRONG, detail="no address")
 
 
 KINDS: Mapping[str, type[HttpRequest | TcpRequest | DnsRequest]] = {
@@ -196,12 +196,12 @@ KINDS: Mapping[str, type[HttpRequest | TcpRequest | DnsRequest]] = {
 
 def _failed(text: str) -> Result:
     """Classifies an error message of the agent's client. The outcome of an unknown one is ``WRONG``."""
-    outcome = Outcome.WRONG
+    outcome = RequestOutcome.WRONG
     if any(phrase in text for phrase in SILENT):
-        outcome = Outcome.TIMEOUT
+        outcome = RequestOutcome.TIMEOUT
     elif any(phrase in text for phrase in REFUSED):
-        outcome = Outcome.REFUSED
+        outcome = RequestOutcome.REFUSED
     elif "EOF" in text or "connection reset" in text:
-        outcome = Outcome.RESET
+        outcome = RequestOutcome.RESET
 
     return Result(outcome, detail=f"in the pod: {text}"[-200:])

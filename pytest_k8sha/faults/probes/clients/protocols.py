@@ -23,7 +23,7 @@ from typing import Any, TypeVar
 
 from pytest_k8sha.clusters.kube.streaming.http_response import read
 from pytest_k8sha.core.network import trust_store
-from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.sample import RequestOutcome
 
 OWN_TROUBLE = frozenset(
     {errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM, errno.EADDRNOTAVAIL, errno.EADDRINUSE}
@@ -47,7 +47,7 @@ _P = TypeVar("_P", bound=asyncio.Protocol)
 class Result:
     """The outcome of one request. ``instance`` is the server that responded, and ``detail`` describes a failure."""
 
-    outcome: Outcome
+    outcome: RequestOutcome
     instance: str = ""
     detail: str = ""
     raw: dict[str, Any] | None = None
@@ -57,19 +57,19 @@ class Result:
 def failure(error: BaseException) -> Result:
     """Classifies a connection error."""
     if isinstance(error, TimeoutError):
-        return Result(Outcome.TIMEOUT)
+        return Result(RequestOutcome.TIMEOUT)
     if isinstance(error, ConnectionRefusedError):
-        return Result(Outcome.REFUSED)
+        return Result(RequestOutcome.REFUSED)
     if isinstance(error, (ConnectionResetError, BrokenPipeError, ConnectionAbortedError)):
-        return Result(Outcome.RESET, detail=str(error))
+        return Result(RequestOutcome.RESET, detail=str(error))
     if isinstance(error, ssl.SSLError):
-        return Result(Outcome.ERROR, detail=f"TLS: {error.reason or error}")
+        return Result(RequestOutcome.ERROR, detail=f"TLS: {error.reason or error}")
     if isinstance(error, OSError):
         if error.errno in OWN_TROUBLE:
-            return Result(Outcome.MISSED, detail=f"this machine: {error.strerror or error}")
-        return Result(Outcome.ERROR, detail=error.strerror or str(error))
+            return Result(RequestOutcome.MISSED, detail=f"this machine: {error.strerror or error}")
+        return Result(RequestOutcome.ERROR, detail=error.strerror or str(error))
 
-    return Result(Outcome.ERROR, detail=f"{type(error).__name__}: {error}")
+    return Result(RequestOutcome.ERROR, detail=f"{type(error).__name__}: {error}")
 
 
 class Conversation(asyncio.Protocol):
@@ -242,13 +242,13 @@ class HttpClient:
     def _answered(self, nonce: str, data: bytes | bytearray, *, complete: bool) -> Result:
         """Parses the bytes of a response, and returns the result."""
         if not data:
-            return Result(Outcome.RESET, detail="closed without an answer")
+            return Result(RequestOutcome.RESET, detail="closed without an answer")
 
         try:
             status, headers, body = read(bytes(data), self._order["method"])
         except (http.client.HTTPException, ValueError) as error:
             cut = "" if complete else "truncated: "
-            return Result(Outcome.WRONG, detail=f"{cut}{type(error).__name__} {error}"[:200])
+            return Result(RequestOutcome.WRONG, detail=f"{cut}{type(error).__name__} {error}"[:200])
 
         return self._judge(nonce, status, headers, body)
 
@@ -256,18 +256,19 @@ class HttpClient:
         """Checks the status, the nonce, the expected text and the instance of a response, in that order."""
         config = self._order
         if status not in self._good_statuses:
-            return Result(Outcome.ERROR, detail=f"HTTP {status}")
+            return Result(RequestOutcome.ERROR, detail=f"HTTP {status}")
         if (
             self._must_echo_nonce
             and nonce not in body
             and not any(nonce in value for value in headers.values())
         ):
-            return Result(Outcome.WRONG, detail="the response does not echo the nonce")
+            return Result(RequestOutcome.WRONG, detail="the response does not echo the nonce")
 
         expect = config["expect"].replace(NONCE, nonce)
         if expect and expect not in body:
             return Result(
-                Outcome.WRONG, detail=f"the response does not contain {config['expect'][:60]!r}"
+                RequestOutcome.WRONG,
+                detail=f"the response does not contain {config['expect'][:60]!r}",
             )
 
         instance = ""
@@ -275,14 +276,14 @@ class HttpClient:
             instance = _instance_of(config["instance"], headers, body)
             if not instance:
                 return Result(
-                    Outcome.WRONG,
+                    RequestOutcome.WRONG,
                     detail=f"the response does not name its instance ({config['instance']})",
                 )
 
         raw = (
             {"status": status, "headers": headers, "body": body[:KEPT]} if config["keep"] else None
         )
-        return Result(Outcome.OK, instance, raw=raw)
+        return Result(RequestOutcome.OK, instance, raw=raw)
 
 
 class TcpClient:
@@ -308,14 +309,14 @@ class TcpClient:
 
         complete, data = await talk(self._address, request, is_success)
         if complete:
-            return Result(Outcome.OK)
+            return Result(RequestOutcome.OK)
         if data:
             return Result(
-                Outcome.WRONG,
+                RequestOutcome.WRONG,
                 detail=f"the response does not contain {(self._expect or NONCE)[:60]!r}",
             )
 
-        return Result(Outcome.RESET, detail="closed without an answer")
+        return Result(RequestOutcome.RESET, detail="closed without an answer")
 
 
 class DnsClient:
@@ -353,15 +354,17 @@ class DnsClient:
         try:
             addresses = list(self._addresses(data))
         except (IndexError, ValueError) as error:
-            return Result(Outcome.WRONG, detail=f"the response cannot be parsed: {error}")
+            return Result(RequestOutcome.WRONG, detail=f"the response cannot be parsed: {error}")
 
         if not addresses or (self._expect and self._expect not in addresses):
-            return Result(Outcome.WRONG, detail=f"addresses: {', '.join(addresses) or 'none'}")
+            return Result(
+                RequestOutcome.WRONG, detail=f"addresses: {', '.join(addresses) or 'none'}"
+            )
 
         addresses.sort()
         # The TC bit: the response was truncated.
         raw = {"addresses": addresses, "cut": bool(data[2] & 2)}
-        return Result(Outcome.OK, ",".join(addresses[:8]), raw=raw)
+        return Result(RequestOutcome.OK, ",".join(addresses[:8]), raw=raw)
 
     def _asked(self, number: bytes) -> bytes:
         """Returns the query datagram with this id."""
@@ -402,7 +405,7 @@ class DnsClient:
 def refusal(code: int) -> Result:
     """Returns the result for a DNS error code."""
     rcode = {1: "FORMERR", 2: "SERVFAIL", 3: "NXDOMAIN", 5: "REFUSED"}.get(code, str(code))
-    return Result(Outcome.ERROR, detail=f"DNS {rcode}")
+    return Result(RequestOutcome.ERROR, detail=f"DNS {rcode}")
 
 
 class _Datagram(asyncio.DatagramProtocol):

@@ -67,7 +67,7 @@ class Certificate:
 
 
 @dataclass(frozen=True)
-class Answer:
+class HandshakeResult:
     """The certificate, or why there is none: ``refused``, ``no answer``, or another network error."""
 
     listener: Listener
@@ -75,7 +75,7 @@ class Answer:
     problem: str = ""
 
 
-def ask(listener: Listener, timeout: float = TIMEOUT, *, name: str = "") -> Answer:
+def ask(listener: Listener, timeout: float = TIMEOUT, *, name: str = "") -> HandshakeResult:
     """Performs one handshake. ``timeout`` is in seconds; ``name`` is the SNI host, by default the listener's."""
     from cryptography import x509
 
@@ -90,13 +90,13 @@ def ask(listener: Listener, timeout: float = TIMEOUT, *, name: str = "") -> Answ
         ):
             raw = link.getpeercert(binary_form=True)
     except TimeoutError:
-        return Answer(listener, problem=f"no answer within {timeout:g} s")
+        return HandshakeResult(listener, problem=f"no answer within {timeout:g} s")
     except ConnectionRefusedError:
-        return Answer(listener, problem="refused")
+        return HandshakeResult(listener, problem="refused")
     except OSError as error:
-        return Answer(listener, problem=str(error))
+        return HandshakeResult(listener, problem=str(error))
 
     if not raw:
-        return Answer(listener, problem="it presented no certificate")
+        return HandshakeResult(listener, problem="it presented no certificate")
 
-    return Answer(listener, Certificate.of(x509.load_der_x509_certificate(raw)))
+    return HandshakeResult(listener, Certificate.of(x509.load_der_x509_certificate(raw)))

@@ -138,8 +138,8 @@ class Ledger:
 
     def samples(self) -> list[sample.Sample]:
         """Returns the completed attempts as samples. A missing response or a refusal is a failure."""
-        ok = sample.Outcome.OK
-        error = sample.Outcome.ERROR
+        ok = sample.RequestOutcome.OK
+        error = sample.RequestOutcome.ERROR
         return [
             sample.Sample(
                 a.seq,

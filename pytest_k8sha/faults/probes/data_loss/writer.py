@@ -107,7 +107,7 @@ class LedgerWriter:
         not known."""
         samples = self.ledger.samples()
         began = min((s.sent for s in samples), default=0.0)
-        missed = [sample.Sample(0, began, 0.0, 0.0, sample.Outcome.MISSED)] * self.missed
+        missed = [sample.Sample(0, began, 0.0, 0.0, sample.RequestOutcome.MISSED)] * self.missed
         return Outage([*samples, *missed], tuple(faults), began=began)
 
     def _work(self) -> None:

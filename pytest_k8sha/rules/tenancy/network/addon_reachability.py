@@ -46,7 +46,7 @@ from pytest_k8sha.rules.tenancy.network.reachability import (
     Workload,
 )
 from pytest_k8sha.rules.tenancy.network.rules import IP_BLOCK
-from pytest_k8sha.rules.tenancy.network.steps import AllowRule, Step, Steps
+from pytest_k8sha.rules.tenancy.network.steps import AllowRule, OrderedRule, Steps
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.addon_policies import AddonPolicies
@@ -57,7 +57,7 @@ if TYPE_CHECKING:
 TOO_MANY = "the policies distinguish too many combinations of labels"
 
 
-class Answer(NamedTuple):
+class ConditionResult(NamedTuple):
     """Whether some pod satisfies a condition.
 
     ``values`` are those with which a condition is certain to hold. Without them, ``doubts`` say why it still may.
@@ -205,8 +205,10 @@ class AddonReachability:
             if proxy.exists:
                 # A proxy lets all UDP and SCTP through. Only the ports in use are reported; see `UNFILTERED`.
                 in_use = self._used_without_tcp(target, ingress)
-                unfiltered = Step(in_use, "allow", f"{mesh.name} filters only TCP", default=True)
-                steps = unfiltered, Step(Ports(TCP, negated=True), "deny"), *steps
+                unfiltered = OrderedRule(
+                    in_use, "allow", f"{mesh.name} filters only TCP", default=True
+                )
+                steps = unfiltered, OrderedRule(Ports(TCP, negated=True), "deny"), *steps
 
             proxies.append(Stage((steps,)).assigned(*facts))
             if proxy.tunnel:
@@ -304,7 +306,7 @@ class AddonReachability:
         yield (), self._facts.of_new_pod(source.labels)
 
     def _admission(
-        self, path: Path, port: PortRange, allowing: Sequence[Step]
+        self, path: Path, port: PortRange, allowing: Sequence[OrderedRule]
     ) -> tuple[Admission, list[AllowRule]]:
         """Returns why the target's end allows a connection, and the rules that a remedy must change. ``allowing`` are
         the steps at the target that allow the source."""
@@ -347,23 +349,25 @@ def _accesses(found: Mapping[Reason, AllowedPorts]) -> Iterator[Access]:
             yield Access(pods, tuple(ports), why, admission, declared, allowed.rules)
 
 
-def _answer(condition: Condition) -> Answer:
+def _answer(condition: Condition) -> ConditionResult:
     """Searches for a pod that satisfies the condition whatever its unknown parts are, and else for one that may."""
     try:
         values = witness.find(assuming(condition, unknown=False))
         if values is not None:
-            return Answer(values)
+            return ConditionResult(values)
         if not any(isinstance(atom, Unknown) for atom in atoms(condition)):
-            return Answer()
+            return ConditionResult()
 
         values = witness.find(assuming(condition, unknown=True))
         if values is None:
-            return Answer()
+            return ConditionResult()
     except witness.SearchLimitError:
-        return Answer(doubts=(TOO_MANY,))
+        return ConditionResult(doubts=(TOO_MANY,))
 
     rest = witness.substitute(condition, values, others_absent=True)
-    return Answer(doubts=tuple(atom.reason for atom in atoms(rest) if isinstance(atom, Unknown)))
+    return ConditionResult(
+        doubts=tuple(atom.reason for atom in atoms(rest) if isinstance(atom, Unknown))
+    )
 
 
 def _visitors(target: TenantPods) -> Condition:

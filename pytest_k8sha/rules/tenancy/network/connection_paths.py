@@ -19,7 +19,7 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
 )
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP
 from pytest_k8sha.rules.tenancy.network.resolvers import of_port
-from pytest_k8sha.rules.tenancy.network.steps import Step, Steps, allowed, assign_steps
+from pytest_k8sha.rules.tenancy.network.steps import OrderedRule, Steps, allowed, assign_steps
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.port_ranges import PortRange
@@ -50,7 +50,7 @@ class Stage(NamedTuple):
         some_allow = all_of([doubt, any_of(conditions)])
         return any_of([all_allow, some_allow])
 
-    def allowing(self, values: Witness, *resolvers: Resolver) -> Step:
+    def allowing(self, values: Witness, *resolvers: Resolver) -> OrderedRule:
         """Returns the step that allows a connection. The connection must be certain to pass."""
         steps = assign_steps(self.variants[0], *resolvers)
         return next(step for step in steps if step.action == "allow" and _holds(step.when, values))
@@ -114,7 +114,7 @@ class Path(NamedTuple):
             return all_of([network, negate(uses_tunnel)]), tunnelled
         return network, tunnelled
 
-    def allowing(self, values: Witness, port: PortRange) -> list[Step]:
+    def allowing(self, values: Witness, port: PortRange) -> list[OrderedRule]:
         """Returns the step of each stage that allows a connection, which must be certain to pass."""
         at_port = on_network = of_port(port.protocol, port.start)
         if self.tunnel:

@@ -29,7 +29,7 @@ from pytest_k8sha.rules.tenancy.network.kubernetes_steps import (
     rule_steps,
 )
 from pytest_k8sha.rules.tenancy.network.resolvers import Connection
-from pytest_k8sha.rules.tenancy.network.steps import Step, Steps, allowed, assign_steps
+from pytest_k8sha.rules.tenancy.network.steps import OrderedRule, Steps, allowed, assign_steps
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.admin import Action, AdminPolicy, AdminRule
@@ -166,7 +166,7 @@ class Evaluator:
         return self._compiled[key]
 
 
-def deciding_step(tier: Iterable[Step], connection: Connection) -> Step | None:
+def deciding_step(tier: Iterable[OrderedRule], connection: Connection) -> OrderedRule | None:
     """Returns the first matching step of a tier; None if there is none, or if it passes."""
     for step in tier:
         if connection.satisfies(step.when):
@@ -180,7 +180,7 @@ def _by_network_policies(
     """Names all NetworkPolicies that decide about an isolated pod. They have no order, so none is the first."""
     isolating = []
     allowing = []
-    steps: list[Step] = []
+    steps: list[OrderedRule] = []
     for policy in policies:
         if not connection.satisfies(policy.isolates):
             continue

@@ -34,7 +34,7 @@ from pytest_k8sha.rules.tenancy.network.endpoints import Place, Pod
 from pytest_k8sha.rules.tenancy.network.policy import Peer
 from pytest_k8sha.rules.tenancy.network.steps import (
     AllowRule,
-    Step,
+    OrderedRule,
     Steps,
     allow_all,
     tier,
@@ -97,7 +97,7 @@ class KubernetesPolicies:
         rules = [step for policy in policies for step in policy.steps]
         # Policies are additive. Only those of a network plugin have rules that deny, and these take precedence.
         rules.sort(key=lambda step: step.action != "deny")
-        isolation = Step(any_of(policy.isolates for policy in policies), "deny")
+        isolation = OrderedRule(any_of(policy.isolates for policy in policies), "deny")
         return {
             "admin": self._admin_steps(direction, baseline=False),
             "network policies": (*rules, isolation),
@@ -123,7 +123,7 @@ def flatten(tiers: Iterable[Steps]) -> Steps:
     return tuple(step for steps in tiers for step in tier(steps))
 
 
-def not_isolated(direction: Direction) -> Step:
+def not_isolated(direction: Direction) -> OrderedRule:
     """Returns the last step: a pod that no policy selects is open in this direction."""
     end = "source" if direction == "Egress" else "destination"
     return allow_all(f"{direction.lower()}: no policy selects the {end}", default=True)
@@ -141,7 +141,7 @@ def kind_of_peer(place: Place) -> PeerKind:
 
 def rule_steps(
     policy: Policy, direction: Direction, kind: PeerKind, ip_blocks: Condition
-) -> Iterator[Step]:
+) -> Iterator[OrderedRule]:
     """Yields a step for each rule of a NetworkPolicy, whichever pods the policy selects."""
     _, other = ends(direction)
     why = f"{direction.lower()}: allowed by {policy}"
@@ -152,15 +152,15 @@ def rule_steps(
         # A rule without peers matches all of them.
         when = all_of([any_of(peers) if peers else True, ports_match(rule)])
         if direction == "Egress":
-            yield Step(when, "allow", why)
+            yield OrderedRule(when, "allow", why)
         else:
             wide = _any_wide_peer(rule, peers)
-            yield Step(when, "allow", why, rule=ingress_rule(policy, number), wide=wide)
+            yield OrderedRule(when, "allow", why, rule=ingress_rule(policy, number), wide=wide)
 
 
 def admin_steps(
     policies: Iterable[AdminPolicy], direction: Direction, kind: PeerKind
-) -> Iterator[Step]:
+) -> Iterator[OrderedRule]:
     """Yields a step for each rule of the admin policies of one tier, starting with the lowest ``priority``."""
     subject, other = ends(direction)
     for policy in sorted(policies, key=lambda policy: policy.spec.priority or 0):
@@ -168,7 +168,7 @@ def admin_steps(
         for number, rule in enumerate(policy.spec.rules(direction)):
             peers = [admin_peer_matches(peer, other, kind) for peer in rule.peers]
             name = f"{policy}, rule {rule.name or number}"
-            yield Step(
+            yield OrderedRule(
                 when=all_of([selects, any_of(peers), ports_match(rule)]),
                 action=ACTIONS[rule.action],
                 why=f"{direction.lower()}: {rule.action} by {name}",
@@ -236,7 +236,7 @@ def is_for_everybody(peer: Peer | Subject) -> bool:
 
 
 def _any_wide_peer(rule: Rule | AdminRule, matches: Sequence[Condition]) -> Condition:
-    """Returns `Step.wide`. ``matches`` has the condition of each peer of the rule."""
+    """Returns `OrderedRule.wide`. ``matches`` has the condition of each peer of the rule."""
     if not rule.peers:
         return True
     peers: Sequence[Peer | Subject] = rule.peers

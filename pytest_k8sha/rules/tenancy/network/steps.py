@@ -30,7 +30,7 @@ def without_source(name: str, source: str, ports: str = "") -> AllowRule:
     return AllowRule(name, f"{mistake} ({hint})")
 
 
-class Step(NamedTuple):
+class OrderedRule(NamedTuple):
     """One rule of an ordered list, in which the first match decides. Without a match, the connection is denied."""
 
     when: Condition
@@ -43,14 +43,14 @@ class Step(NamedTuple):
     """For an ingress rule of Kubernetes: when it matches the source by a peer that admits every namespace."""
 
 
-Steps = tuple[Step, ...]
+Steps = tuple[OrderedRule, ...]
 
 
-def allow_all(why: str, *, default: bool = False) -> Step:
-    return Step(when=True, action="allow", why=why, default=default)
+def allow_all(why: str, *, default: bool = False) -> OrderedRule:
+    return OrderedRule(when=True, action="allow", why=why, default=default)
 
 
-def assign_steps(steps: Iterable[Step], *resolvers: Resolver) -> Steps:
+def assign_steps(steps: Iterable[OrderedRule], *resolvers: Resolver) -> Steps:
     """Fills in what the resolvers know, and drops the steps that can then never decide."""
     remaining = []
     for step in steps:
@@ -65,7 +65,7 @@ def assign_steps(steps: Iterable[Step], *resolvers: Resolver) -> Steps:
     return tuple(remaining)
 
 
-def tier(steps: Iterable[Step]) -> Iterator[Step]:
+def tier(steps: Iterable[OrderedRule]) -> Iterator[OrderedRule]:
     """Removes the steps that pass: what they match skips the rest of these steps."""
     not_passed: Condition = True
     for step in steps:
@@ -75,7 +75,7 @@ def tier(steps: Iterable[Step]) -> Iterator[Step]:
             yield step._replace(when=all_of([not_passed, step.when]))
 
 
-def allowed(steps: Iterable[Step]) -> Condition:
+def allowed(steps: Iterable[OrderedRule]) -> Condition:
     """Returns when the steps allow a connection."""
     not_denied: Condition = True
     alternatives = []

@@ -11,7 +11,10 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.rules.tenancy.network import unevaluated
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP
-from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import Outcome, ProbeResult
+from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
+    ConnectionOutcome,
+    ProbeResult,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.evaluate import Decision
@@ -22,7 +25,7 @@ if TYPE_CHECKING:
 _AT_ONCE = 4
 """Each connection is a process, which counts towards the memory limit of the sender's pod."""
 _RETRY_INTERVAL = 0.5
-_NOT_SENT = ProbeResult(Outcome.UNSEEN, "no packet was sent")
+_NOT_SENT = ProbeResult(ConnectionOutcome.UNSEEN, "no packet was sent")
 
 
 @dataclass(frozen=True)
@@ -49,10 +52,12 @@ class ConnectionAttempt:
             return True
 
         # Nothing has to listen on a further port.
-        return self.result.outcome is Outcome.REFUSED and not self.destination.is_primary
+        return self.result.outcome is ConnectionOutcome.REFUSED and not self.destination.is_primary
 
     def __str__(self) -> str:
-        outcome = "timed out" if self.result.outcome is Outcome.BLOCKED else self.result.outcome
+        outcome = (
+            "timed out" if self.result.outcome is ConnectionOutcome.BLOCKED else self.result.outcome
+        )
         return f"{self.sender.name} -> {self.destination}: {outcome}"
 
 

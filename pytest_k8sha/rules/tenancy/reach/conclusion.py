@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.assertions.answers import ReachResult
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP
-from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import Outcome
+from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import ConnectionOutcome
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.reach.attempts import ConnectionAttempt
@@ -43,7 +43,7 @@ def conclude(
 
     for attempt in closed:
         # A fault can cut a workload off. A tenant that no policy stops is not isolated, whatever loses its packets.
-        is_cut_off = needs_all and attempt.result.outcome is Outcome.BLOCKED
+        is_cut_off = needs_all and attempt.result.outcome is ConnectionOutcome.BLOCKED
         if not (attempt.is_expected or is_cut_off):
             raise Inconclusive(
                 f"{source} made no connection to {target}: {_explain([attempt])}",

@@ -13,7 +13,7 @@ from pytest_k8sha.core.network.addresses import join_host_port
 from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.rules.tenancy.network.cluster_view import containers, declared_ports
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Address, Namespace, Pod
-from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import Outcome
+from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import ConnectionOutcome
 from pytest_k8sha.rules.tenancy.reach import sources
 from pytest_k8sha.rules.workloads.pod_specs import ports as pod_ports
 
@@ -33,11 +33,11 @@ def require_sending(
 ) -> None:
     """Waits until the sender connects to something that the policies allow."""
     peers = list(_allowed_peers(cluster, rules, sender.pod))
-    working = {Outcome.OPEN}
+    working = {ConnectionOutcome.OPEN}
     if not peers:
         # The policies leave it nobody to call. Its own address still shows that the probe and its interface work.
         peers = [(sender.pod.ip, DISCARD)]
-        working.add(Outcome.REFUSED)
+        working.add(ConnectionOutcome.REFUSED)
 
     failures = {}
 

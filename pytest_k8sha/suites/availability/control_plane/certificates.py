@@ -16,7 +16,7 @@ from pytest_k8sha.rules.catalogue import Cause, check
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.faults.probes.clients.tls_handshake import Answer, Certificate
+    from pytest_k8sha.faults.probes.clients.tls_handshake import Certificate, HandshakeResult
     from pytest_k8sha.rules.judge import Judge
 
 KUBELET = "kubelet"
@@ -56,10 +56,10 @@ def _kubelets(cluster: Cluster) -> list[Listener]:
     return kubelets
 
 
-def ask(listeners: Iterable[Listener]) -> list[Answer]:
+def ask(listeners: Iterable[Listener]) -> list[HandshakeResult]:
     """Performs a TLS handshake with each listener, several at a time."""
 
-    def handshake(listener: Listener) -> Answer:
+    def handshake(listener: Listener) -> HandshakeResult:
         if listener.component == KUBELET:
             return tls_handshake.ask(listener)
         return tls_handshake.ask(listener, timeout=HANDSHAKE_TIMEOUT)
@@ -128,7 +128,9 @@ def check_certificates(cluster: Cluster, judge: Judge, goals: Mapping[str, float
         judge_validity(judge, answers, control_plane.server_time(cluster), goals["certificate"])
 
 
-def judge_validity(judge: Judge, answers: Sequence[Answer], now: float, left: float) -> None:
+def judge_validity(
+    judge: Judge, answers: Sequence[HandshakeResult], now: float, left: float
+) -> None:
     """Checks that each certificate is valid at ``now`` (epoch seconds on the server's clock) and for ``left`` more
     seconds.
 

@@ -11,7 +11,7 @@ from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import ObjectRef
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.etcd import Etcd, Member, Status
+    from pytest_k8sha.clusters.kube.etcd import Etcd, EtcdMember, Status
 
 MIN_VOTERS = 3
 """The minimum number of voting members that tolerates the loss of one
@@ -25,7 +25,7 @@ class Look:
     place: int
     url: str
     status: Status | None = None
-    members: list[Member] = field(default_factory=list)
+    members: list[EtcdMember] = field(default_factory=list)
     alarms: list[tuple[str, str]] | None = None
     """The alarms of all members; None if this member did not report them."""
     problem: str = ""

@@ -230,8 +230,8 @@ def judge_steps(
     judge: Judge,
     replicas: Replicas,
     victim: str,
-    steps: Sequence[changes.Step],
-    baseline: Mapping[str, changes.Step],
+    steps: Sequence[changes.TimedChange],
+    baseline: Mapping[str, changes.TimedChange],
     limit: float,
 ) -> None:
     """Checks each network change that was measured while the pod ``victim`` was stopped.

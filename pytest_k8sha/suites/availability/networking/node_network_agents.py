@@ -28,7 +28,7 @@ from pytest_k8sha.faults.probes.node_ports import node_address
 from pytest_k8sha.faults.probes.node_tunnel import unreachable_node
 from pytest_k8sha.faults.probes.outage import Fault
 from pytest_k8sha.faults.probes.pod_target import inside
-from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.sample import RequestOutcome
 from pytest_k8sha.faults.probes.target import NONCE, Target
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy import escape_pods
@@ -377,7 +377,9 @@ def _deny_ingress(
     def enforced() -> bool:
         samples = probe.samples()
         last = max(s.sent for s in samples if s.ok)
-        return any(s.outcome is Outcome.TIMEOUT and s.sent > last + ENFORCED_AFTER for s in samples)
+        return any(
+            s.outcome is RequestOutcome.TIMEOUT and s.sent > last + ENFORCED_AFTER for s in samples
+        )
 
     goal = "the NetworkPolicy is enforced"
     if not wait_at_most(enforced, goal=goal, timeout=POLICY_TIMEOUT, interval=0.2, growth=1):
@@ -487,10 +489,10 @@ def _judge_policy(
         )
         return
 
-    samples = [s for s in probe.samples() if s.outcome is not Outcome.MISSED]
+    samples = [s for s in probe.samples() if s.outcome is not RequestOutcome.MISSED]
     attempted = [s for s in samples if s.sent >= enforced_at and s.done <= removed_at]
     passed = [s for s in attempted if s.ok]
-    denied = sum(s.outcome is Outcome.TIMEOUT for s in attempted)
+    denied = sum(s.outcome is RequestOutcome.TIMEOUT for s in attempted)
     if passed:
         judge.failed(
             subject,

@@ -25,7 +25,7 @@ from pytest_k8sha.faults.probes.data_loss.writer import Writer
 from pytest_k8sha.faults.probes.measurement import Measurement
 from pytest_k8sha.faults.probes.outage import Fault, Outage
 from pytest_k8sha.faults.probes.polling import Poller
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -93,10 +93,10 @@ class LedgerReader(Poller):
             attempt = secrets.choice(acknowledged)
             try:
                 hashes = [sha256(record.payload).hexdigest() for record in self._read(attempt.seq)]
-                mismatch = Outcome.WRONG if hashes else Outcome.ERROR
-                outcome = Outcome.OK if hashes == [attempt.payload_hash] else mismatch
+                mismatch = RequestOutcome.WRONG if hashes else RequestOutcome.ERROR
+                outcome = RequestOutcome.OK if hashes == [attempt.payload_hash] else mismatch
             except K8shaError:
-                outcome = Outcome.MISSED
+                outcome = RequestOutcome.MISSED
             self.samples.append(Sample(len(self.samples), sent, sent, clock.now(), outcome))
 
         return max(0.0, sent + self._period - clock.now())

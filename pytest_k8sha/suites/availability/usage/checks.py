@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.usage.history import UsageHistory
 
 
-class Part(NamedTuple):
+class LimitKind(NamedTuple):
     """One kind of limit. A missing permission skips only the part that needs it."""
 
     name: str
@@ -39,19 +39,19 @@ class Part(NamedTuple):
     codes: tuple[str, ...]
 
 
-CONTAINERS = [Part("containers", containers.figures, containers.CODES)]
+CONTAINERS = [LimitKind("containers", containers.figures, containers.CODES)]
 NODES_AND_VOLUMES = [
-    Part("nodes", nodes.figures, nodes.CODES),
-    Part("the disks of nodes", nodes.disks, nodes.DISK_CODES),
-    Part("volumes", volumes.figures, volumes.CODES),
+    LimitKind("nodes", nodes.figures, nodes.CODES),
+    LimitKind("the disks of nodes", nodes.disks, nodes.DISK_CODES),
+    LimitKind("volumes", volumes.figures, volumes.CODES),
 ]
 FROM_STATUS = [
-    Part("start times", starts.figures, starts.CODES),
-    Part("quotas", counts.quotas, counts.QUOTA_CODES),
-    Part("pod slots", counts.pod_slots, counts.SLOT_CODES),
-    Part("pod addresses", addresses.of_pods, addresses.POD_CODES),
-    Part("the Service range", addresses.of_services, addresses.SERVICE_CODES),
-    Part("the size of etcd", counts.etcd, counts.ETCD_CODES),
+    LimitKind("start times", starts.figures, starts.CODES),
+    LimitKind("quotas", counts.quotas, counts.QUOTA_CODES),
+    LimitKind("pod slots", counts.pod_slots, counts.SLOT_CODES),
+    LimitKind("pod addresses", addresses.of_pods, addresses.POD_CODES),
+    LimitKind("the Service range", addresses.of_services, addresses.SERVICE_CODES),
+    LimitKind("the size of etcd", counts.etcd, counts.ETCD_CODES),
 ]
 
 
@@ -184,7 +184,9 @@ def check_limits_from_status(
     judge_usage(observations(), usage_history, judge)
 
 
-def judge_measured(scope: Scope, parts: list[Part], history: UsageHistory, judge: Judge) -> None:
+def judge_measured(
+    scope: Scope, parts: list[LimitKind], history: UsageHistory, judge: Judge
+) -> None:
     """If the user has named a Prometheus that cannot be read, one sample is not enough for a pass."""
     peaks = scope.usage.peaks
     if peaks.has_failed:
@@ -192,7 +194,7 @@ def judge_measured(scope: Scope, parts: list[Part], history: UsageHistory, judge
     judge_usage(observe(scope, parts), history, judge, is_partial=peaks.has_failed)
 
 
-def observe(scope: Scope, parts: list[Part]) -> Iterator[Observation]:
+def observe(scope: Scope, parts: list[LimitKind]) -> Iterator[Observation]:
     for part in parts:
         try:
             yield from part.figures(scope)

@@ -66,7 +66,7 @@ def _run_in_each_guest(
 
 
 def report(
-    judge: Judge, subject: str, outcome: pods.Outcome, deniers: Sequence[str], code: str
+    judge: Judge, subject: str, outcome: pods.GuestPodOutcome, deniers: Sequence[str], code: str
 ) -> None:
     """Passes only if one of ``deniers`` denied the pod. A pod that merely does not arrive is not a
     denial.

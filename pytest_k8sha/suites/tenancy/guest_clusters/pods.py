@@ -24,7 +24,7 @@ SYNC_TIMEOUT = 60.0
 
 
 @dataclass(frozen=True)
-class Outcome:
+class GuestPodOutcome:
     """What became of a pod that was created in a guest.
 
     ``arrived`` is the pod on the host. Without it and without a ``denial``, ``detail`` is all that is known.
@@ -58,7 +58,7 @@ def denial_in(message: str) -> Denial | None:
     return None
 
 
-def submit(session: GuestSession, pod: Object) -> Outcome:
+def submit(session: GuestSession, pod: Object) -> GuestPodOutcome:
     """Creates the pod, waits for the outcome, and deletes the pod. Raises `RequestError`."""
     name = name_of(pod)
     namespace = pod["metadata"]["namespace"]
@@ -67,12 +67,12 @@ def submit(session: GuestSession, pod: Object) -> Outcome:
     try:
         pods.create(pod)
     except ApiError as error:
-        return Outcome(denial=attribute(error), detail=str(error))
+        return GuestPodOutcome(denial=attribute(error), detail=str(error))
 
-    def observe() -> Outcome:
+    def observe() -> GuestPodOutcome:
         warnings = events.list(namespace, fields=f"involvedObject.name={name},type=Warning")
         messages = [event.get("message", "") for event in warnings]
-        return Outcome(
+        return GuestPodOutcome(
             arrived=_find_on_host(session.guest, name),
             denial=_first_denial(messages),
             detail="; ".join(messages) or "the pod has no event",
@@ -88,7 +88,7 @@ def submit(session: GuestSession, pod: Object) -> Outcome:
             describe=lambda outcome: outcome.detail,
         )
     except WaitTimeout as error:
-        return Outcome(detail=str(error))
+        return GuestPodOutcome(detail=str(error))
     finally:
         pods.delete(name, namespace, grace=0, missing_ok=True)
 

@@ -18,8 +18,8 @@ from pytest_k8sha.rules.tenancy.network.probing.agnhost import Agent, Lane, dial
 from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
     Ask,
     Cell,
+    ConnectionOutcome,
     Expected,
-    Outcome,
     ProbeResult,
     Promise,
     Table,
@@ -91,7 +91,7 @@ def settle(
     state = "are open without policies" if is_control else "follow the policies"
 
     durations: list[float] = []
-    last: dict[Cell, Outcome] = {}
+    last: dict[Cell, ConnectionOutcome] = {}
     equal_rounds = 0
     lo = 0.0
     hi: float | None = None
@@ -127,19 +127,19 @@ def settle(
             return Settled(table, stable, rounds, max(lo, 0.0), hi, deadline.spent, durations)
 
 
-def _outcomes(table: Table) -> dict[Cell, Outcome]:
+def _outcomes(table: Table) -> dict[Cell, ConnectionOutcome]:
     """Returns the outcomes by which two rounds are compared.
 
     OPEN and REACHED count as the same: a change between them is not a change in enforcement.
     """
     outcomes = {}
     for cell, result in table.seen.items():
-        outcomes[cell] = Outcome.OPEN if result.outcome.through else result.outcome
+        outcomes[cell] = ConnectionOutcome.OPEN if result.outcome.through else result.outcome
     return outcomes
 
 
 def _is_as_expected(table: Table, counts: Callable[[Cell], bool], *, is_control: bool) -> bool:
-    if any(result.outcome is Outcome.UNSEEN for result in table.seen.values()):
+    if any(result.outcome is ConnectionOutcome.UNSEEN for result in table.seen.values()):
         return False
 
     late = table.differences

@@ -18,8 +18,8 @@ from pytest_k8sha.rules.tenancy.network.evaluate import ITSELF, OWN_NODE, is_sub
 from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
     Ask,
     Cell,
+    ConnectionOutcome,
     Expected,
-    Outcome,
     Route,
     Table,
     is_own_node,
@@ -281,7 +281,10 @@ def names_of_others(table: Table, tenant: Callable[[Pod], str]) -> list[dict[str
         owner = tenant(target)
         if source_tenant and owner and source_tenant != owner:
             outcome = table.result_of(cell).outcome
-            resolves = {Outcome.NO_NAME: "no", Outcome.UNSEEN: "not observed"}.get(outcome, "yes")
+            resolves = {
+                ConnectionOutcome.NO_NAME: "no",
+                ConnectionOutcome.UNSEEN: "not observed",
+            }.get(outcome, "yes")
             rows.append(
                 {
                     "pod": endpoint_name(cell.source),
@@ -550,7 +553,7 @@ def _lacks_proof(table: Table, cell: Cell) -> bool:
     # Missing proof is acceptable if the target need not listen, or if DNS is blocked on purpose.
     if cell.ask in ANY_ANSWER and not table.works(cell):
         return False
-    return table.seen[cell].outcome is not Outcome.NO_NAME
+    return table.seen[cell].outcome is not ConnectionOutcome.NO_NAME
 
 
 def _needs_ip_block(survey: Survey, cell: Cell) -> bool:

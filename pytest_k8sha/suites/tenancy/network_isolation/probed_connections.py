@@ -19,7 +19,10 @@ from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.network import unevaluated
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Namespace, Pod, namespaces_of
 from pytest_k8sha.rules.tenancy.network.probing import client_pods, probe_pods
-from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import Outcome, ProbeResult
+from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
+    ConnectionOutcome,
+    ProbeResult,
+)
 from pytest_k8sha.rules.tenancy.network.reachability import is_visitor
 from pytest_k8sha.rules.tenancy.network.rules import Rules
 from pytest_k8sha.rules.tenancy.subjects import about_namespace
@@ -172,7 +175,7 @@ def _dial(probe: ClientPod, target: Target, deadline: clock.Deadline) -> ProbeRe
     """Connects from a probe to a target. A success counts only if a port without a server does not answer too."""
     if deadline.passed:
         return ProbeResult(
-            Outcome.UNSEEN,
+            ConnectionOutcome.UNSEEN,
             f"it was not probed within {DEADLINE:g} s; probe fewer tenants in one run",
         )
 
@@ -183,7 +186,7 @@ def _dial(probe: ClientPod, target: Target, deadline: clock.Deadline) -> ProbeRe
         and probe.connect(target.pod.ip, DISCARD).outcome.through
     ):
         return ProbeResult(
-            Outcome.UNSEEN,
+            ConnectionOutcome.UNSEEN,
             "a proxy, such as that of a service mesh, accepts connections to every port",
         )
     return result

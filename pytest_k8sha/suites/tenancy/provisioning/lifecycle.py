@@ -70,14 +70,14 @@ _OPEN_INGRESS = frozenset({"missing:NetworkPolicy", "no-default-deny:Ingress"})
 DEFAULT_DENY = {
     direction: f"default-deny policy for {direction.lower()}" for direction in DIRECTIONS
 }
-"""The name of the `Part` for each direction."""
+"""The name of the `NamespaceRequirement` for each direction."""
 _IDENTITIES = {
     name: f"{direction.lower()} is denied by default" for direction, name in DEFAULT_DENY.items()
 }
 
 
 @dataclass(frozen=True)
-class Part:
+class NamespaceRequirement:
     """One requirement on a namespace. ``ok`` is None if unevaluated policies can override the result."""
 
     name: str
@@ -110,7 +110,7 @@ class Part:
             )
 
 
-def parts(cluster: Cluster, tenant: Tenant, namespace: str) -> list[Part]:
+def parts(cluster: Cluster, tenant: Tenant, namespace: str) -> list[NamespaceRequirement]:
     """The objects that a namespace must have by the tenant's promises, and its default deny in both directions."""
     exists = {}
     for promise, (api_version, kind) in PARTS.items():
@@ -132,21 +132,26 @@ def parts(cluster: Cluster, tenant: Tenant, namespace: str) -> list[Part]:
         if may_be_isolated and not exists["NetworkPolicy"] and not rules.policies:
             del exists["NetworkPolicy"]
 
-    objects = [Part(kind, ok=True) if exists[kind] else _missing_part(kind) for kind in exists]
+    objects = [
+        NamespaceRequirement(kind, ok=True) if exists[kind] else _missing_part(kind)
+        for kind in exists
+    ]
     return objects + denials
 
 
-def _missing_part(kind: str) -> Part:
+def _missing_part(kind: str) -> NamespaceRequirement:
     remedy = f"create the {kind} together with the namespace, from one template"
     if kind in {"ResourceQuota", "LimitRange"}:
         remedy += (
             "; where pods already run, create the LimitRange before the ResourceQuota, and set both above the "
             "current usage"
         )
-    return Part(kind, ok=False, seen=f"there is no {kind}", remedy=remedy, code=f"missing:{kind}")
+    return NamespaceRequirement(
+        kind, ok=False, seen=f"there is no {kind}", remedy=remedy, code=f"missing:{kind}"
+    )
 
 
-def default_deny(rules: Rules, pod: Pod, direction: Direction) -> Part:
+def default_deny(rules: Rules, pod: Pod, direction: Direction) -> NamespaceRequirement:
     """Whether a new pod is isolated: by the admin tier, else by NetworkPolicies, else by the baseline tier."""
     name = DEFAULT_DENY[direction]
     code = f"no-default-deny:{direction}"
@@ -166,16 +171,18 @@ def default_deny(rules: Rules, pod: Pod, direction: Direction) -> Part:
         remedy = "first allow the peers in use by name, then remove that rule"
 
     if action == "Deny":
-        part = Part(name, ok=True, seen=rule)
+        part = NamespaceRequirement(name, ok=True, seen=rule)
     else:
-        part = Part(name, not problem, problem or "is there", remedy, code)
+        part = NamespaceRequirement(name, not problem, problem or "is there", remedy, code)
 
     # An unevaluated policy may isolate an open pod. It can open an isolated one only if it can allow.
     internal = [p for p in rules.unevaluated_in(pod.namespace, direction) if not p.external]
     overruling = [policy for policy in internal if policy.can_allow or not part.ok]
     if overruling:
         result = "denied by the evaluated policies" if part.ok else part.seen
-        return Part(name, None, f"{result}; not evaluated: {unevaluated.names(overruling)}")
+        return NamespaceRequirement(
+            name, None, f"{result}; not evaluated: {unevaluated.names(overruling)}"
+        )
     return part
 
 
@@ -250,8 +257,12 @@ def judge_complete(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
 
 
 def _with_consequence(
-    cluster: Cluster, tenants: Sequence[Tenant], tenant: Tenant, namespace: str, part: Part
-) -> Part:
+    cluster: Cluster,
+    tenants: Sequence[Tenant],
+    tenant: Tenant,
+    namespace: str,
+    part: NamespaceRequirement,
+) -> NamespaceRequirement:
     """Adds to a missing network policy which pods it leaves open. If there are none, it is a suggestion."""
     if part.code == "no-default-deny:Egress":
         return replace(part, suggestion=True)

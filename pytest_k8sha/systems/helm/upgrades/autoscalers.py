@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.autoscalers import scale_target
 from pytest_k8sha.core.kubernetes.objects import value_at
-from pytest_k8sha.systems.helm.upgrades.steps import Step, StepName
+from pytest_k8sha.systems.helm.upgrades.steps import ReleaseStep, StepName
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
@@ -59,7 +59,7 @@ def is_conflict(write: Write, state: State) -> bool:
     return write.status == 409 and fields == {".spec.replicas"} and write.key in targets(state)
 
 
-def conflict(history: History, step: Step, write: Write) -> Finding:
+def conflict(history: History, step: ReleaseStep, write: Write) -> Finding:
     text = f"the {step.name} is refused, because the chart sets spec.replicas, which the autoscaler has changed"
     return history.failed(write.key, text, "replicas-set", REMEDY)
 
@@ -78,7 +78,7 @@ def findings(history: History) -> Iterator[Finding]:
                 yield from _reset(history, step, write, Key.of(autoscaled[write.key]))
 
 
-def _reset(history: History, step: Step, write: Write, autoscaler: Key) -> Iterator[Finding]:
+def _reset(history: History, step: ReleaseStep, write: Write, autoscaler: Key) -> Iterator[Finding]:
     old = step.before.objects[write.key]["spec"]["replicas"]
     new = write.answer["spec"]["replicas"]  # the autoscaler may since have corrected the object
     is_still_autoscaled = autoscaler in step.after.objects or write.key in targets(step.after)

@@ -13,7 +13,7 @@ from pytest_k8sha.faults.chaos.engines.blocking_budgets import SWITCHOVER_KINDS
 from pytest_k8sha.rules.workloads.pod_specs.pod_references import references
 from pytest_k8sha.systems.helm.releases.objects import CLAIM, DEFINITION, State, pods_of
 from pytest_k8sha.systems.helm.upgrades import mounts, pods
-from pytest_k8sha.systems.helm.upgrades.steps import Step, StepName
+from pytest_k8sha.systems.helm.upgrades.steps import ReleaseStep, StepName
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
@@ -50,7 +50,7 @@ _ORPHAN = (
 _KEEP_SPEC = "Keep the claim's spec as it was, and let users choose the new one with a value."
 
 
-def deleted(step: Step) -> list[Key]:
+def deleted(step: ReleaseStep) -> list[Key]:
     """Returns the objects that are gone or terminating after a step, or were replaced by new ones."""
     keys = []
     for key, old in step.before.objects.items():
@@ -101,7 +101,7 @@ def findings(history: History) -> Iterator[Finding]:
             yield from _other_custom_resources(history, step)
 
 
-def _other_custom_resources(history: History, step: Step) -> Iterator[Finding]:
+def _other_custom_resources(history: History, step: ReleaseStep) -> Iterator[Finding]:
     """Names the deleted custom resources that are not known to hold data."""
     for key in deleted(step):
         is_custom = "." in key.group and key.group not in BUILT_IN_GROUPS
@@ -110,14 +110,14 @@ def _other_custom_resources(history: History, step: Step) -> Iterator[Finding]:
             yield history.skipped(key, text)
 
 
-def _is_database(step: Step, key: Key) -> bool:
+def _is_database(step: ReleaseStep, key: Key) -> bool:
     """Whether an object of the release is the custom resource of a known database operator."""
     return (key.group, key.kind) in set(SWITCHOVER_KINDS) and key in step.before.of_release(
         key.kind
     )
 
 
-def _of_failed_upgrade(history: History, step: Step) -> Iterator[Finding]:
+def _of_failed_upgrade(history: History, step: ReleaseStep) -> Iterator[Finding]:
     """Yields what an exception for the failure must not hide."""
     for write in step.operation.refusals:
         causes = value_at(write.answer, "details.causes") or ()
@@ -131,7 +131,7 @@ def _of_failed_upgrade(history: History, step: Step) -> Iterator[Finding]:
     yield history.inconclusive(None, text, "upgrade-fails")
 
 
-def _remedy(history: History, step: Step, key: Key) -> str:
+def _remedy(history: History, step: ReleaseStep, key: Key) -> str:
     """Returns the remedy for a deleted object that holds data."""
     if step.name is StepName.ROLLBACK:
         return _KEEP_NEW
@@ -143,13 +143,13 @@ def _remedy(history: History, step: Step, key: Key) -> str:
     return _READ_OLD_VALUES if history.case.keeps_old_values else _KEEP_OLD
 
 
-def _with_data(step: Step) -> list[Key]:
+def _with_data(step: ReleaseStep) -> list[Key]:
     """Returns the deleted objects that hold data. The claim of an ephemeral volume is meant to end with its pod."""
     keys = [key for key in deleted(step) if key.kind in _LOSSES or _is_database(step, key)]
     return [key for key in keys if owner_of(step.before.objects[key]).get("kind") != "Pod"]
 
 
-def _abandoned_claims(history: History, step: Step) -> Iterator[tuple[Key, Finding]]:
+def _abandoned_claims(history: History, step: ReleaseStep) -> Iterator[tuple[Key, Finding]]:
     """Yields the claims that still exist, while the pods have moved to new, empty volumes."""
     mounted = _mounted_claims(step.after)
     empty = sorted(mounted - step.before.objects.keys())
@@ -164,7 +164,7 @@ def _abandoned_claims(history: History, step: Step) -> Iterator[tuple[Key, Findi
             yield key, history.failed(key, text, "claim-abandoned", remedy)
 
 
-def _has_pods_without_claims(step: Step, claim: Key) -> bool:
+def _has_pods_without_claims(step: ReleaseStep, claim: Key) -> bool:
     """Whether a workload that mounted a claim still runs and mounts none, as when an emptyDir takes its place."""
     before = _claims_by_workload(step.before)
     after = _claims_by_workload(step.after)

@@ -9,7 +9,7 @@ from pytest_k8sha.whatif.change import fields
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.systems.helm.upgrades.steps import Step
+    from pytest_k8sha.systems.helm.upgrades.steps import ReleaseStep
     from pytest_k8sha.whatif.change.manifests import Key
 
 
@@ -28,7 +28,7 @@ def differing_keys(old: Object, new: Object) -> set[str]:
     return {name for name in before | after if before.get(name, "") != after.get(name, "")}
 
 
-def changed_data(step: Step, *kinds: str) -> dict[Key, set[str]]:
+def changed_data(step: ReleaseStep, *kinds: str) -> dict[Key, set[str]]:
     """Returns the keys that Helm has changed in each existing ConfigMap or Secret. Programs may change others."""
     changed = {}
     for write in step.operation.writes:
@@ -44,7 +44,7 @@ def changed_data(step: Step, *kinds: str) -> dict[Key, set[str]]:
     return dict(sorted(changed.items()))
 
 
-def changed_templates(step: Step) -> dict[Key, list[str]]:
+def changed_templates(step: ReleaseStep) -> dict[Key, list[str]]:
     """Returns the workloads whose pods a step replaces, each with the fields that have changed."""
     changed = {}
     for key, new in step.after.workloads().items():

@@ -11,7 +11,7 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import listed, one_line, plural_of
 from pytest_k8sha.reports import chart_versions
 from pytest_k8sha.systems.helm.upgrades.rendering import Rendering
-from pytest_k8sha.systems.helm.upgrades.steps import Step, StepName
+from pytest_k8sha.systems.helm.upgrades.steps import ReleaseStep, StepName
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -31,7 +31,7 @@ class History:
     is_simulated: bool
     mask: Callable[[str], str] = str
     """Masks the release's secrets in a text from Helm or the cluster."""
-    steps: list[Step] = field(default_factory=list)
+    steps: list[ReleaseStep] = field(default_factory=list)
     namespaces: list[str] = field(default_factory=list)
     old: Rendering = field(default_factory=lambda: Rendering([]))
     """Rendered only if a check needs it."""
@@ -48,10 +48,10 @@ class History:
     rejects_old_values: bool = False
     """Whether the new version refuses the old values on purpose, before it changes anything."""
 
-    def step(self, name: StepName) -> Step | None:
+    def step(self, name: StepName) -> ReleaseStep | None:
         return next((step for step in self.steps if step.name is name), None)
 
-    def completed(self, *names: StepName) -> list[Step]:
+    def completed(self, *names: StepName) -> list[ReleaseStep]:
         """Returns those of the steps that Helm completed. After a failed upgrade, a rollback shows nothing new."""
         upgrade = self.step(StepName.UPGRADE)
         if upgrade and not upgrade.succeeded:

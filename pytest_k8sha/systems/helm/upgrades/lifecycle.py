@@ -27,7 +27,7 @@ from pytest_k8sha.systems.helm.upgrades import (
     workarounds,
 )
 from pytest_k8sha.systems.helm.upgrades.history import History
-from pytest_k8sha.systems.helm.upgrades.steps import Step, StepName
+from pytest_k8sha.systems.helm.upgrades.steps import ReleaseStep, StepName
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
@@ -167,7 +167,7 @@ class _Release:
             self._test()
             self._step(StepName.UNINSTALL, self._runner.uninstall)
 
-    def _observer(self) -> Callable[[Callable[[], Step]], Step]:
+    def _observer(self) -> Callable[[Callable[[], ReleaseStep]], ReleaseStep]:
         """Returns a function that runs a step. On real nodes, it also sends requests and follows the data."""
         if self._runner.is_simulated:
             return lambda run_step: run_step()
@@ -187,7 +187,7 @@ class _Release:
         self._history.new = first.result()
         self._history.new_again = second.result()
 
-    def _install(self, name: StepName, configuration: Configuration) -> Step:
+    def _install(self, name: StepName, configuration: Configuration) -> ReleaseStep:
         # The user's custom resources can only follow the chart that defines their kinds.
         waiting = self._create_served(manifests.load(self._history.case.manifests))
         step = self._step(name, partial(self._runner.install, configuration), configuration)
@@ -212,12 +212,12 @@ class _Release:
                 self._cluster.await_kinds([created])
         return waiting
 
-    def _upgrade(self, name: StepName) -> Step:
+    def _upgrade(self, name: StepName) -> ReleaseStep:
         self._autoscale()
         configuration = _unvalidated(self._new) if name is StepName.REPEAT else self._new
         return self._step(name, partial(self._runner.upgrade, configuration), configuration)
 
-    def _upgrade_with_workarounds(self) -> Step:
+    def _upgrade_with_workarounds(self) -> ReleaseStep:
         """Upgrades. After a refusal it goes on as users do, because Helm deletes objects only at the end."""
         step = self._upgrade(StepName.UPGRADE)
         while not step.succeeded:
@@ -277,7 +277,7 @@ class _Release:
         name: StepName,
         command: Callable[[], Operation],
         configuration: Configuration | None = None,
-    ) -> Step:
+    ) -> ReleaseStep:
         self._context.progress(f"{self._history.case}: {name}")
         start = clock.now()
         operation = command()
@@ -299,7 +299,7 @@ class _Release:
 
         before = self._state
         self._state = self._runner.objects.read()
-        step = Step(
+        step = ReleaseStep(
             name,
             operation,
             before,
@@ -339,7 +339,7 @@ class _Release:
         self._cluster.await_kinds(definitions)
         return True
 
-    def _find_obstacles(self, step: Step, templates: list[Object]) -> None:
+    def _find_obstacles(self, step: ReleaseStep, templates: list[Object]) -> None:
         """Records the objects whose kind is not served, and those that exist but not as a part of this release."""
         for manifest in templates:
             key = Key.of(manifest)

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.systems.helm.upgrades.history import History
-    from pytest_k8sha.systems.helm.upgrades.steps import Step
+    from pytest_k8sha.systems.helm.upgrades.steps import ReleaseStep
 
 _DATA_VARIABLE = re.compile(r"DATA(_?(DIR|DIRECTORY|PATH))?$")
 _REMEDY = (
@@ -49,7 +49,7 @@ class _Location(NamedTuple):
         return self.path.is_relative_to(other.path) or other.path.is_relative_to(self.path)
 
 
-def findings(history: History, step: Step, reported: Collection[Key]) -> Iterator[Finding]:
+def findings(history: History, step: ReleaseStep, reported: Collection[Key]) -> Iterator[Finding]:
     """Yields the data that a container no longer finds, except on the ``reported`` claims.
 
     A change that may be harmless is named as not evaluated.
@@ -66,7 +66,7 @@ def findings(history: History, step: Step, reported: Collection[Key]) -> Iterato
 
 
 def _judge_mount(
-    history: History, step: Step, old: Container, new: Container, mount: Mount
+    history: History, step: ReleaseStep, old: Container, new: Container, mount: Mount
 ) -> Iterator[Finding]:
     directories = _data_directories(old, new, mount)
 
@@ -94,7 +94,7 @@ def _judge_mount(
 
 
 def _possible_migration(
-    step: Step, old: Container, new: Container, data: _Location, found: _Location | None
+    step: ReleaseStep, old: Container, new: Container, data: _Location, found: _Location | None
 ) -> str:
     """Returns why the data may have been moved to the new location; empty if nothing moves it."""
     if old.repository != new.repository:
@@ -123,7 +123,7 @@ def _possible_migration(
 
 
 def _possible_new_path(
-    step: Step, old: Container, new: Container, mount: Mount, data: _Location
+    step: ReleaseStep, old: Container, new: Container, mount: Mount, data: _Location
 ) -> str:
     """Returns why a program may no longer look for its data at a mount's path; empty if it still does."""
     paths = [other.path for other in _mounts_with(new, data)]
@@ -209,7 +209,7 @@ def _claim_of(pod: Pod, mount: Mount) -> Key | None:
     return Key("", CLAIM, pod.namespace, name)
 
 
-def _holds_data(step: Step, container: Container, mount: Mount) -> bool:
+def _holds_data(step: ReleaseStep, container: Container, mount: Mount) -> bool:
     index = container.mounts.index(mount)
     if container.spec["volumeMounts"][index].get("readOnly"):
         return False

@@ -11,7 +11,7 @@ from pytest_k8sha.core.kubernetes.rollouts import is_manual
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.systems.helm.releases.objects import CLAIM, DEFINITION, hook_events
 from pytest_k8sha.systems.helm.upgrades import deletions, differences, refusals, repetition
-from pytest_k8sha.systems.helm.upgrades.steps import Step, StepName
+from pytest_k8sha.systems.helm.upgrades.steps import ReleaseStep, StepName
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
@@ -28,7 +28,7 @@ def title(history: History) -> str:
     return f"{case}, {versions}, Helm {history.helm_version}"
 
 
-def result_of(step: Step) -> str:
+def result_of(step: ReleaseStep) -> str:
     if not step.succeeded:
         return "failed"
     return "pods not ready" if step.not_ready else "completed"
@@ -70,7 +70,7 @@ def notes(history: History) -> Iterator[str]:
         yield f"Not validated, because the cluster lacks the CRD: {kinds}. To add it, use --apply."
 
 
-def _of_upgrade(history: History, step: Step) -> Iterator[str]:
+def _of_upgrade(history: History, step: ReleaseStep) -> Iterator[str]:
     if step.replaced:
         yield f"The upgrade succeeds only after deleting {history.names(step.replaced)}. No rollback was tested."
     if step.adopted:
@@ -95,7 +95,7 @@ def _of_upgrade(history: History, step: Step) -> Iterator[str]:
         yield f"The upgrade deletes {history.names(removed)}."
 
 
-def _of_uninstall(history: History, step: Step) -> Iterator[str]:
+def _of_uninstall(history: History, step: ReleaseStep) -> Iterator[str]:
     deleted = deletions.deleted(step)
     with_data = [key for key in deleted if key.kind in {CLAIM, DEFINITION, "Namespace"}]
     if with_data:

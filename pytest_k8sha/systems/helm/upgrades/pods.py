@@ -15,7 +15,7 @@ from pytest_k8sha.rules.workloads.pod_specs.pod_references import (
     references,
 )
 from pytest_k8sha.systems.helm.upgrades import permissions
-from pytest_k8sha.systems.helm.upgrades.steps import Step, StepName
+from pytest_k8sha.systems.helm.upgrades.steps import ReleaseStep, StepName
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
@@ -48,7 +48,7 @@ def required_objects(state: State) -> Iterator[tuple[Key, Reference]]:
             yield key, reference
 
 
-def deleted_while_used(step: Step) -> Iterator[tuple[Key, Key]]:
+def deleted_while_used(step: ReleaseStep) -> Iterator[tuple[Key, Key]]:
     """Yields each workload with each object that it still needs, and that the step has deleted."""
     for workload, reference in required_objects(step.after):
         needed = key_of(reference, workload.namespace)
@@ -88,7 +88,7 @@ def findings(history: History) -> Iterator[Finding]:
             yield from _services(history, step)
 
 
-def _new_node_labels(history: History, step: Step) -> Iterator[Finding]:
+def _new_node_labels(history: History, step: ReleaseStep) -> Iterator[Finding]:
     """Yields the workloads that fit none of the nodes on which the old version runs."""
     for key, labels in step.added_nodes.items():
         # A new DaemonSet without nodes has no pods that could be pending.
@@ -102,7 +102,7 @@ def _new_node_labels(history: History, step: Step) -> Iterator[Finding]:
         yield history.inconclusive(key, text, "new-node-labels")
 
 
-def _missing_objects(history: History, step: Step) -> Iterator[Finding]:
+def _missing_objects(history: History, step: ReleaseStep) -> Iterator[Finding]:
     """Yields what pods lack that have not shown it: simulated ones, those of CronJobs, and those that keep running."""
     reported = {failure.key for failure in step.not_ready}
     deleted = {needed for _, needed in deleted_while_used(step)}
@@ -134,7 +134,7 @@ def _unsatisfied(state: State) -> Iterator[tuple[Key, Reference, str]]:
                 yield workload, reference, problem
 
 
-def _may_be_created(history: History, step: Step, reference: Reference) -> bool:
+def _may_be_created(history: History, step: ReleaseStep, reference: Reference) -> bool:
     """Whether a hook, the release's operator, or that of a custom resource such as a Certificate, may write it."""
     for key, obj in step.after.objects.items():
         is_custom = key.group not in BUILT_IN_GROUPS and key.group != "monitoring.coreos.com"
@@ -145,7 +145,7 @@ def _may_be_created(history: History, step: Step, reference: Reference) -> bool:
     return permissions.grants(history, resource, {"create", "update", "patch"})
 
 
-def _services(history: History, step: Step) -> Iterator[Finding]:
+def _services(history: History, step: ReleaseStep) -> Iterator[Finding]:
     """Yields the Services with a port that had endpoints before the step, and has none after it."""
     for key, service in step.after.of_release("Service").items():
         old = step.before.objects.get(key)

@@ -11,7 +11,7 @@ from pytest_k8sha.core.kubernetes.objects import annotations_of, value_at
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.systems.helm.releases.objects import CLAIM, hook_events
 from pytest_k8sha.systems.helm.upgrades import autoscalers, pods, stale_crds
-from pytest_k8sha.systems.helm.upgrades.steps import Step, StepName
+from pytest_k8sha.systems.helm.upgrades.steps import ReleaseStep, StepName
 from pytest_k8sha.whatif.change import fields
 from pytest_k8sha.whatif.change.manifests import Key
 
@@ -76,7 +76,7 @@ def findings(history: History) -> Iterator[Finding]:
             yield from _causes(history, step)
 
 
-def _of_old_version(history: History, step: Step) -> Iterator[Finding]:
+def _of_old_version(history: History, step: ReleaseStep) -> Iterator[Finding]:
     """The old version is the positive control: a fault in it says nothing about the new one."""
     if step.runs:
         return
@@ -95,19 +95,19 @@ def _of_old_version(history: History, step: Step) -> Iterator[Finding]:
     yield history.inconclusive(None, text, "old-version-fails")
 
 
-def _follows_from_another_fault(history: History, step: Step) -> bool:
+def _follows_from_another_fault(history: History, step: ReleaseStep) -> bool:
     if step.name is not StepName.ROLLBACK:
         return False
     return bool(history.why_not_upgraded) or has_only_replica_conflicts(step)
 
 
-def has_only_replica_conflicts(step: Step) -> bool:
+def has_only_replica_conflicts(step: ReleaseStep) -> bool:
     """Whether a step failed only for autoscaled replicas. In a rollback, that is a fault of the old version."""
     refused = step.operation.refusals
     return bool(refused) and all(autoscalers.is_conflict(write, step.before) for write in refused)
 
 
-def _causes(history: History, step: Step) -> Iterator[Finding]:
+def _causes(history: History, step: ReleaseStep) -> Iterator[Finding]:
     """Yields at least one finding for a step that failed."""
     operation = step.operation
     for write in operation.refusals:
@@ -171,7 +171,7 @@ def _kept_by_upgrade(history: History) -> list[Key]:
     return kept
 
 
-def _of_write(history: History, step: Step, write: Write) -> Finding:
+def _of_write(history: History, step: ReleaseStep, write: Write) -> Finding:
     key = write.key
     message = history.mask(str(write.answer.get("message", "")))
     refused = f"the {step.name} is refused"
@@ -216,7 +216,7 @@ def _of_write(history: History, step: Step, write: Write) -> Finding:
     return history.failed(key, f"{refused}: {listed(described)}", code, remedy)
 
 
-def _remedy(history: History, step: Step, write: Write) -> str:
+def _remedy(history: History, step: ReleaseStep, write: Write) -> str:
     """Returns the remedy for a refused object; empty for that of the check."""
     outdated_kinds = {key.name for key in history.definitions}
     is_upgrade = step.name in {StepName.UPGRADE, StepName.REFUSED_UPGRADE}
@@ -251,7 +251,7 @@ def _changes(history: History, key: Key, name: str) -> list[str]:
     return [line.removeprefix(f"spec.{name}.") for line in fields.changed(old, only_that_field)]
 
 
-def _premature_hooks(history: History, step: Step) -> Iterator[Finding]:
+def _premature_hooks(history: History, step: ReleaseStep) -> Iterator[Finding]:
     """Yields the hooks that only started because their pods are simulated."""
     for hook, reference in step.operation.missing:
         needed = pods.key_of(reference, hook.namespace)

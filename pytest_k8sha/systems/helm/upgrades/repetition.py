@@ -9,7 +9,7 @@ from pytest_k8sha.core.text import listed
 from pytest_k8sha.systems.helm.releases.objects import hook_events
 from pytest_k8sha.systems.helm.upgrades import differences, pods
 from pytest_k8sha.systems.helm.upgrades.rendering import objects_of
-from pytest_k8sha.systems.helm.upgrades.steps import Step, StepName
+from pytest_k8sha.systems.helm.upgrades.steps import ReleaseStep, StepName
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
@@ -37,7 +37,7 @@ def findings(history: History) -> Iterator[Finding]:
             yield from _regenerated_once(history, upgrade, secrets)
 
 
-def _changed_secrets(step: Step) -> dict[Key, set[str]]:
+def _changed_secrets(step: ReleaseStep) -> dict[Key, set[str]]:
     """Helm creates each hook again, so a Secret that is a hook counts only if a workload reads it."""
     used = {
         pods.key_of(reference, key.namespace)
@@ -52,7 +52,7 @@ def _changed_secrets(step: Step) -> dict[Key, set[str]]:
 
 
 def _regenerated_once(
-    history: History, upgrade: Step, always: dict[Key, set[str]]
+    history: History, upgrade: ReleaseStep, always: dict[Key, set[str]]
 ) -> Iterator[Finding]:
     """Yields the generated values that the new version keeps from its own release, but not from the old one."""
     for key, names in _changed_secrets(upgrade).items():

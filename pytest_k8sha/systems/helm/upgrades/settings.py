@@ -13,7 +13,7 @@ from pytest_k8sha.core.kubernetes.pod_templates import built_in_template
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.systems.helm.releases.objects import State, pods_of
 from pytest_k8sha.systems.helm.upgrades import differences
-from pytest_k8sha.systems.helm.upgrades.steps import Step, StepName
+from pytest_k8sha.systems.helm.upgrades.steps import ReleaseStep, StepName
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
@@ -49,7 +49,7 @@ def findings(history: History) -> Iterator[Finding]:
                     yield from _judge(history, key, workload, source, intended)
 
 
-def _not_restarted(step: Step) -> dict[Key, Object]:
+def _not_restarted(step: ReleaseStep) -> dict[Key, Object]:
     """Returns the workloads whose template is the same, and that still have a pod from before the step."""
 
     def pod_uids(workload: Object, state: State) -> set[str]:

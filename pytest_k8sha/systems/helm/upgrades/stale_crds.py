@@ -10,7 +10,7 @@ from pytest_k8sha.core.text import listed
 from pytest_k8sha.systems.helm.releases.objects import DEFINITION
 from pytest_k8sha.systems.helm.upgrades import permissions
 from pytest_k8sha.systems.helm.upgrades.rendering import Rendering, objects_of
-from pytest_k8sha.systems.helm.upgrades.steps import Step, StepName
+from pytest_k8sha.systems.helm.upgrades.steps import ReleaseStep, StepName
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
@@ -58,7 +58,7 @@ def findings(history: History) -> Iterator[Finding]:
             yield history.failed(key, text, "crd-stale")
 
 
-def _may_have_crds(history: History, upgrade: Step) -> bool:
+def _may_have_crds(history: History, upgrade: ReleaseStep) -> bool:
     return bool(upgrade.before.all(DEFINITION)) or any(history.case.new.chart.path.rglob("crds"))
 
 

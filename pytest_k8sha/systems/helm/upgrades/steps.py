@@ -26,7 +26,7 @@ class StepName(StrEnum):
 
 
 @dataclass
-class Step:
+class ReleaseStep:
     name: StepName
     operation: Operation
     before: State
@@ -53,7 +53,9 @@ class Step:
         """Whether Helm succeeded, and no pod failed for a cause in the chart."""
         return self.succeeded and all(failure.depends_on_cluster for failure in self.not_ready)
 
-    def continue_from(self, refused: Step, *, replaced: list[Key], adopted: list[Key]) -> None:
+    def continue_from(
+        self, refused: ReleaseStep, *, replaced: list[Key], adopted: list[Key]
+    ) -> None:
         """Makes this step cover a refused attempt too, which has already changed the other objects."""
         self.before = refused.before
         self.replaced = [*refused.replaced, *replaced]

@@ -12,14 +12,14 @@ from pytest_k8sha.systems.helm.releases.objects import CLAIM, DEFINITION, State,
 
 if TYPE_CHECKING:
     from pytest_k8sha.systems.helm.releases.runner import ReleaseRunner
-    from pytest_k8sha.systems.helm.upgrades.steps import Step
+    from pytest_k8sha.systems.helm.upgrades.steps import ReleaseStep
     from pytest_k8sha.whatif.change.manifests import Key
 
 _WITH_DATA = {CLAIM, DEFINITION, "Namespace", "PersistentVolume"}
 """Replacing one of these is a loss of data, and no way to upgrade."""
 
 
-def replaceable(step: Step) -> list[Key]:
+def replaceable(step: ReleaseStep) -> list[Key]:
     """Returns the objects whose change the API server refused as invalid; none if it also refused anything else."""
     keys = []
     for write in step.operation.refusals:
@@ -30,7 +30,7 @@ def replaceable(step: Step) -> list[Key]:
     return keys
 
 
-def adoptable(step: Step) -> list[Key]:
+def adoptable(step: ReleaseStep) -> list[Key]:
     """Returns the objects in Helm's way, if the old version created all of them from crds/ or as hooks."""
     return step.foreign if step.before.written.issuperset(step.foreign) else []
 

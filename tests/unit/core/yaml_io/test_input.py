@@ -19,7 +19,7 @@ from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.core import durations, yaml_io
 from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.core.notifications import receivers
-from pytest_k8sha.core.plan_file import Part, Seconds
+from pytest_k8sha.core.plan_file import PlanModel, Seconds
 from pytest_k8sha.core.safety.hash_chain import Record
 from pytest_k8sha.core.yaml_io import models
 from pytest_k8sha.disaster_recovery.backup.manifests import backup
@@ -38,7 +38,7 @@ STEPS = "steps:\n- {name: Decide, manual: {question: 'Fail over?'}}\n"
 SERVICE = "- {name: web, criticality: low, rto: 1h, rpo: 5m}\n"
 
 
-class Sample(Part):
+class Sample(PlanModel):
     name: str = ""
     count: int = 0
     price: float = 0

@@ -103,7 +103,9 @@ def test_a_rehearsal_or_a_rollback_that_did_not_run_closes_nothing() -> None:
     history = History([*drill(10, rto=SLOW).records, *drill(11).records])
     failed, passed = history.drills
     failed.clusters["east"]["made"], passed.clusters["east"]["made"] = False, True
-    failed.steps["r"] = drill_record.Step(id="r", name="Undo", kind="command", phase="rollback")
+    failed.steps["r"] = drill_record.StepEntry(
+        id="r", name="Undo", kind="command", phase="rollback"
+    )
     findings = (*failed.end.findings, drill_record.DrillFinding(subject="Undo", text="exit code 1"))
     failed.end = failed.end.model_copy(update={"findings": findings})
     follow_up.update([FILE], history)

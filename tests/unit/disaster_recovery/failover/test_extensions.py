@@ -16,14 +16,14 @@ from pytest_k8sha.cli.app import app
 from pytest_k8sha.cli.subcommands import ExtensibleGroup, Subcommand
 from pytest_k8sha.core import registry
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.core.plan_file import Part
+from pytest_k8sha.core.plan_file import PlanModel
 from pytest_k8sha.disaster_recovery.failover import plan as plans
 from pytest_k8sha.disaster_recovery.failover.mechanisms.base import Pointed, Status
 
 Provide = Callable[..., None]
 
 
-class BalancerSettings(Part):
+class BalancerSettings(PlanModel):
     active: str
 
 

@@ -122,10 +122,10 @@ class Square(DrillEnvironment):
     losses: dict[str, Losing] = field(default_factory=dict)
     server: Any = None
 
-    def experiment(self, name: str, part: cluster_faults.Part) -> Any:  # noqa: ARG002 - as the stage has it
+    def experiment(self, name: str, part: cluster_faults.ClusterPart) -> Any:  # noqa: ARG002 - as the stage has it
         return self.losses[name]
 
-    def alert_watcher(self, part: cluster_faults.Part) -> Any:  # noqa: ARG002
+    def alert_watcher(self, part: cluster_faults.ClusterPart) -> Any:  # noqa: ARG002
         return nullcontext()
 
 

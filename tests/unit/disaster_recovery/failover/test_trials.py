@@ -25,8 +25,7 @@ from pytest_k8sha.faults.probes.data_loss.split_brain import AcknowledgedWrite
 from pytest_k8sha.faults.probes.data_loss.writer import LedgerWriter
 from pytest_k8sha.faults.probes.data_loss.writes import Attempt, WriteOutcome
 from pytest_k8sha.faults.probes.outage import Fault, Outage
-from pytest_k8sha.faults.probes.sample import Outcome as Sent
-from pytest_k8sha.faults.probes.sample import Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.failover import service_failover, switchover
 from tests import detection
@@ -41,7 +40,9 @@ def trial(*turns: tuple[str, float, float], until: float = 120.0, **more: Any) -
     for k in range(int(until * 10)):
         at = k / 10
         member = next((name for name, start, end in turns if start <= at < end), "")
-        samples.append(Sample(k, at, at, at + 0.01, Sent.OK if member else Sent.ERROR))
+        samples.append(
+            Sample(k, at, at, at + 0.01, RequestOutcome.OK if member else RequestOutcome.ERROR)
+        )
         if member:
             acks.append(AcknowledgedWrite(member, at, at + 0.01, k))
     faults = [Fault("the loss", LOST, LOST)]
@@ -120,7 +121,8 @@ def test_what_the_next_order_broke_is_not_the_fault_before() -> None:
     back = Fault("failback", 50.0, 50.1)
     seen.faults.append(back)
     seen.writes.samples = [
-        s._replace(outcome=Sent.ERROR, done=50.05) if s.k == 499 else s for s in seen.writes.samples
+        s._replace(outcome=RequestOutcome.ERROR, done=50.05) if s.k == 499 else s
+        for s in seen.writes.samples
     ]
     assert seen.recovery().hi == pytest.approx(2.01)
 

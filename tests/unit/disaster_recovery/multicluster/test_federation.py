@@ -40,7 +40,7 @@ from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.failover import endpoints, service_dns
 from pytest_k8sha.suites.failover import propagation as propagation_checks
 from pytest_k8sha.systems.mcs_api import checks as multicluster_services
-from pytest_k8sha.systems.mcs_api.checks import FleetServices, Member
+from pytest_k8sha.systems.mcs_api.checks import ClusterSetMember, FleetServices
 from pytest_k8sha.systems.submariner import internal_imports
 from tests.beside import served
 
@@ -219,7 +219,8 @@ def test_an_export_is_judged_by_its_conditions(
     """What no controller has spoken of is open."""
     judge = Judge()
     multicluster_services.judge_exports(
-        judge, FleetServices({"east": Member("east", True, {"a/b": export(**conditions)})})
+        judge,
+        FleetServices({"east": ClusterSetMember("east", True, {"a/b": export(**conditions)})}),
     )
     assert judge.conclude()[0] is verdict
 
@@ -238,9 +239,9 @@ def test_an_import_names_the_exporting_clusters(listed: list[str], message: str)
     """Clusters are known by what they are called in their set."""
     good = {"a/b": export(Valid="True")}
     members = {
-        "east": Member("east", True, good, {"a/b": imported(*listed)}),
-        "west": Member("blue", True, good),
-        "north": Member("north", True, {"a/b": export(Valid="False")}),
+        "east": ClusterSetMember("east", True, good, {"a/b": imported(*listed)}),
+        "west": ClusterSetMember("blue", True, good),
+        "north": ClusterSetMember("north", True, {"a/b": export(Valid="False")}),
     }
     wrong = dict(
         multicluster_services._import_problems(
@@ -266,12 +267,14 @@ def test_an_unreadable_cluster_is_not_lost(
 ) -> None:
     """West forbids the list of its exports: an import that names it may be right, and nobody can tell."""
 
-    def member(cluster: SimpleNamespace, _: str) -> Member:
+    def member(cluster: SimpleNamespace, _: str) -> ClusterSetMember:
         if cluster.name == "west":
             raise ApiError(403, method="GET", path="/apis", reason="Forbidden")
         if cluster.name == "north":
             raise TransportError("refused", method="GET", path="/apis", cause="nobody listens")
-        return Member("east", True, {"a/b": export(Valid="True")}, {"a/b": imported("east", named)})
+        return ClusterSetMember(
+            "east", True, {"a/b": export(Valid="True")}, {"a/b": imported("east", named)}
+        )
 
     monkeypatch.setattr(multicluster_services, "_member", member)
     clusters: Any = {name: SimpleNamespace(name=name) for name in ("east", "west", "north")}
@@ -288,7 +291,7 @@ def test_an_unreadable_cluster_is_not_lost(
 
 def test_an_import_without_an_export_is_no_pass(monkeypatch: pytest.MonkeyPatch) -> None:
     """It names no cluster, and no cluster exports it: a request for it gets nowhere."""
-    found = FleetServices({"east": Member("east", True, {}, {"a/b": imported()})})
+    found = FleetServices({"east": ClusterSetMember("east", True, {}, {"a/b": imported()})})
     monkeypatch.setattr(multicluster_services, "look", lambda *_: found)
     judge = Judge()
     multicluster_services.judge_imports(judge, Overview([]), Plan())
@@ -303,7 +306,10 @@ def test_a_name_that_two_clusters_have_in_their_set_tells_nothing(
     for other, verdict in (("east", Verdict.INCONCLUSIVE), ("west", Verdict.PASSED)):
         shop = {"a/b": imported(*{"east", other})}
         found = FleetServices(
-            {"east": Member("east", True, good, shop), "west": Member(other, True, good, shop)}
+            {
+                "east": ClusterSetMember("east", True, good, shop),
+                "west": ClusterSetMember(other, True, good, shop),
+            }
         )
         monkeypatch.setattr(multicluster_services, "look", lambda *_, found=found: found)
         judge = Judge()
@@ -311,7 +317,7 @@ def test_a_name_that_two_clusters_have_in_their_set_tells_nothing(
         assert judge.conclude()[0] is verdict, judge.findings
 
 
-def judged_imports(monkeypatch: pytest.MonkeyPatch, **members: Member) -> Judge:
+def judged_imports(monkeypatch: pytest.MonkeyPatch, **members: ClusterSetMember) -> Judge:
     monkeypatch.setattr(multicluster_services, "look", lambda *_: FleetServices(members))
     judge = Judge()
     multicluster_services.judge_imports(
@@ -335,9 +341,11 @@ def test_submariner_keeps_unused_imports(monkeypatch: pytest.MonkeyPatch) -> Non
         # Its export has just been deleted.
         "submariner-operator/api-old-east": kept(source, "east"),
     }
-    east = Member("east", True, {"shop/web": export(Valid="True")}, imports)
+    east = ClusterSetMember("east", True, {"shop/web": export(Valid="True")}, imports)
     judge = judged_imports(
-        monkeypatch, east=east, west=Member("west", True, {}, {"shop/web": imported("east")})
+        monkeypatch,
+        east=east,
+        west=ClusterSetMember("west", True, {}, {"shop/web": imported("east")}),
     )
     assert judge.conclude()[0] is Verdict.PASSED, judge.findings
     assert len(judge.findings) == 2
@@ -347,7 +355,9 @@ def test_a_cluster_whose_name_in_the_set_is_not_known_may_be_named(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """Without a ClusterProperty (KEP-2149) nobody can tell whether c1 is east: inconclusive, with the remedy."""
-    east = Member("east", True, {"shop/web": export(Valid="True")}, {"shop/web": imported("c1")})
+    east = ClusterSetMember(
+        "east", True, {"shop/web": export(Valid="True")}, {"shop/web": imported("c1")}
+    )
     verdict, reason = judged_imports(monkeypatch, east=east).conclude()
     assert verdict is Verdict.INCONCLUSIVE
     assert "under `ids` in the federation plan" in reason
@@ -355,7 +365,7 @@ def test_a_cluster_whose_name_in_the_set_is_not_known_may_be_named(
 
 def test_an_export_without_an_import_is_reported() -> None:
     """A valid export without any import serves nobody."""
-    found = FleetServices({"east": Member("east", True, {"a/b": export(Valid="True")})})
+    found = FleetServices({"east": ClusterSetMember("east", True, {"a/b": export(Valid="True")})})
     [(subject, message)] = multicluster_services._import_problems(found, Plan())
     assert (str(subject), message) == (
         "ServiceImport a/b",

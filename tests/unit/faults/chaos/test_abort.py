@@ -14,7 +14,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.faults.chaos.abort import Abort, ManualAbort, any_of
 from pytest_k8sha.faults.chaos.engine import Observation
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 from tests.thorough import examples
 from tests.unit.faults.probes.test_availability import seen
 
@@ -25,7 +25,7 @@ def samples(*marks: str, every: float = 0.1) -> list[Sample]:
     for k, mark in enumerate(marks):
         at = 100 + k * every
         sent, done = (0.0, 0.0) if mark == "missed" else (at, at + 0.01)
-        found.append(Sample(k, at, sent, done, Outcome(mark)))
+        found.append(Sample(k, at, sent, done, RequestOutcome(mark)))
     return found
 
 
@@ -105,9 +105,9 @@ def test_time_outs_count_when_they_end() -> None:
     for k in range(60):
         at = 100 + k * 0.05
         found.append(
-            Sample(k, at, at, at + 1, Outcome.TIMEOUT)
+            Sample(k, at, at, at + 1, RequestOutcome.TIMEOUT)
             if k % 2
-            else Sample(k, at, at, at, Outcome.OK)
+            else Sample(k, at, at, at, RequestOutcome.OK)
         )
     (clause,) = Abort.parse("error_rate > 20% over 1s").clauses
     assert clause.look([s for s in found if s.done <= 102.5]).holds is True

@@ -8,21 +8,21 @@ import pytest
 
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.faults.chaos.effects import before_after
-from pytest_k8sha.faults.chaos.effects.before_after import Answer, BeforeAfterMeter, Effect
+from pytest_k8sha.faults.chaos.effects.before_after import AttemptResult, BeforeAfterMeter, Effect
 from pytest_k8sha.faults.chaos.effects.meters import Together, look_at_each
 
 
 class Canned(BeforeAfterMeter):
     """Gives these answers, one after the other, and the last one for ever."""
 
-    def __init__(self, effect: Effect, *answers: Answer, by: float = 0.0) -> None:
+    def __init__(self, effect: Effect, *answers: AttemptResult, by: float = 0.0) -> None:
         super().__init__(effect, by=by)
         self.answers = list(answers)
 
     def names(self) -> list[str]:
         return ["it"]
 
-    def attempt(self, name: str) -> Answer:  # noqa: ARG002 - part of what is tried
+    def attempt(self, name: str) -> AttemptResult:  # noqa: ARG002 - part of what is tried
         return self.answers.pop(0) if len(self.answers) > 1 else self.answers[0]
 
 
@@ -37,7 +37,7 @@ class Beside(BeforeAfterMeter):
     def names(self) -> list[str]:
         return self.all
 
-    def attempt(self, name: str) -> Answer:
+    def attempt(self, name: str) -> AttemptResult:
         if not self.silent:
             return good()
         if name in self.silent:
@@ -66,14 +66,14 @@ def test_one_that_has_recovered_says_nothing_of_the_others() -> None:
     assert meter.look().holds is False
 
 
-def good(seconds: float = 0.01, text: str = "hello") -> Answer:
-    return Answer(worked=True, seconds=seconds, said="answered", text=text)
+def good(seconds: float = 0.01, text: str = "hello") -> AttemptResult:
+    return AttemptResult(worked=True, seconds=seconds, said="answered", text=text)
 
 
-LOST = Answer(worked=False, seconds=2.0, said="no answer", silent=True)
+LOST = AttemptResult(worked=False, seconds=2.0, said="no answer", silent=True)
 
 
-def looked(effect: Effect, *after: Answer, by: float = 0.0) -> bool | None:
+def looked(effect: Effect, *after: AttemptResult, by: float = 0.0) -> bool | None:
     """What is seen when these answers come after three good ones."""
     one = Canned(effect, good(), good(), good(), *after, by=by)
     one.before()

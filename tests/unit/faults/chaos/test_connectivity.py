@@ -8,7 +8,7 @@ import pytest
 
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.faults.chaos.effects import connectivity
-from pytest_k8sha.faults.chaos.effects.before_after import Answer, Command
+from pytest_k8sha.faults.chaos.effects.before_after import AttemptResult, Command
 from pytest_k8sha.faults.chaos.effects.connectivity import Paths, between
 
 
@@ -58,12 +58,12 @@ class Pods:
     def __init__(self, *programs: str) -> None:
         self.programs, self.open, self.asked = programs, True, list[str]()
 
-    def __call__(self, cluster: Any, command: Command) -> Answer:  # noqa: ARG002 - as `tries.run`
+    def __call__(self, cluster: Any, command: Command) -> AttemptResult:  # noqa: ARG002 - as `tries.run`
         program = command.argv[0]
         self.asked.append(program)
         if program not in self.programs:
             raise Inconclusive(f"no {program}")
-        return Answer(self.open, 0.01, "exit code 0" if self.open else "exit code 1")
+        return AttemptResult(self.open, 0.01, "exit code 0" if self.open else "exit code 1")
 
 
 def meter(monkeypatch: pytest.MonkeyPatch, pods: Pods) -> Paths:

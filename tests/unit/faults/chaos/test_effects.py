@@ -16,7 +16,7 @@ import pytest
 from pytest_k8sha.faults.chaos.effects import before_after
 from pytest_k8sha.faults.chaos.effects.before_after import Effect, Proxied
 from pytest_k8sha.systems.chaos_mesh import effects
-from pytest_k8sha.systems.chaos_mesh.embedded_experiments import Part
+from pytest_k8sha.systems.chaos_mesh.embedded_experiments import EmbeddedExperiment
 from tests.beside import served
 from tests.unit.clusters.kube.test_client import client
 
@@ -149,7 +149,7 @@ def test_memory_in_use_is_detected(
 ) -> None:
     """A stress of 256 MB counts when half of it at least is seen by the kubelet."""
     spec = {"stressors": {"memory": {"workers": 1, "size": "256MB"}}}
-    meter = effects.meter(cluster(server, tmp_path), Part("StressChaos", spec), [POD])
+    meter = effects.meter(cluster(server, tmp_path), EmbeddedExperiment("StressChaos", spec), [POD])
     assert meter is not None
     meter.before()
     assert meter.look().holds is False

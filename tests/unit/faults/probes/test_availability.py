@@ -15,7 +15,7 @@ from pytest_k8sha.faults.chaos.runner import Trial
 from pytest_k8sha.faults.chaos.spec import experiment_spec
 from pytest_k8sha.faults.probes.availability import Probe, availability
 from pytest_k8sha.faults.probes.outage import Fault
-from pytest_k8sha.faults.probes.sample import Outcome, Sample, SampleFile
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample, SampleFile
 from pytest_k8sha.plugin.fixture_support.chaos_fixture import Chaos, Wanted
 from pytest_k8sha.rules.judge import Judge
 
@@ -60,7 +60,9 @@ def seen(path: Path, objective: str | None) -> Probe:
     for k in range(200):
         at = 100 + k / 20
         probe._file.samples.append(
-            Sample(k, at, at, at + 0.01, Outcome.REFUSED if 60 <= k < 100 else Outcome.OK)
+            Sample(
+                k, at, at, at + 0.01, RequestOutcome.REFUSED if 60 <= k < 100 else RequestOutcome.OK
+            )
         )
     probe.began = 100.0
     return probe

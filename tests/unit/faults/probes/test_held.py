@@ -11,7 +11,7 @@ import pytest
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.faults.probes.availability import availability
-from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.sample import RequestOutcome
 from pytest_k8sha.faults.probes.target import Target
 from tests.beside import served, soon
 
@@ -63,17 +63,19 @@ def test_a_held_connection_is_not_opened_again(server: Server) -> None:
     with availability(Target(url, instance="body", keep_alive=True), rate=50, timeout=1) as probe:
         soon(lambda: len(probe.samples()) > 10)
         server.slow = 1.5
-        soon(lambda: any(s.outcome is Outcome.TIMEOUT for s in probe.samples()))
+        soon(lambda: any(s.outcome is RequestOutcome.TIMEOUT for s in probe.samples()))
         soon(lambda: probe.samples()[-1].ok)
         assert probe.outage().instances.keys() == {"connection 1"}
         server.lines[0].shutdown(socket.SHUT_RDWR)
-        soon(lambda: probe.samples()[-1].outcome is Outcome.RESET)
+        soon(lambda: probe.samples()[-1].outcome is RequestOutcome.RESET)
         since = clock.now()
         with availability(Target(url, instance="body"), rate=50, timeout=20) as new:
             soon(lambda: len(new.samples()) > 5)
     later = [s for s in probe.samples() if s.sent > since]
     assert later
-    assert {s.outcome for s in later if s.outcome is not Outcome.MISSED} == {Outcome.RESET}
+    assert {s.outcome for s in later if s.outcome is not RequestOutcome.MISSED} == {
+        RequestOutcome.RESET
+    }
     assert new.outage().failed == 0
 
 

@@ -16,8 +16,7 @@ from pytest_k8sha.faults.probes.data_loss.writes import Attempt, Record, WriteOu
 from pytest_k8sha.faults.probes.interval import Interval, worst
 from pytest_k8sha.faults.probes.measurement import Measurement, MeasurementResult
 from pytest_k8sha.faults.probes.outage import Fault, Outage
-from pytest_k8sha.faults.probes.sample import Outcome as SampleOutcome
-from pytest_k8sha.faults.probes.sample import Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -130,7 +129,7 @@ def test_a_store_that_acknowledged_nothing_is_inconclusive(tmp_path: Path) -> No
 
 def test_the_recovery_is_that_of_the_slowest_client() -> None:
     def outage(failing: int) -> Outage:
-        outcomes = [SampleOutcome.ERROR] * failing + [SampleOutcome.OK] * 9
+        outcomes = [RequestOutcome.ERROR] * failing + [RequestOutcome.OK] * 9
         return Outage(
             [Sample(k, k, k, k + 0.5, o) for k, o in enumerate(outcomes)], [Fault("kill", 0.0, 0.0)]
         )

@@ -9,7 +9,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.faults.probes import node_tunnel
 from pytest_k8sha.faults.probes.node_tunnel import TunnelMonitor, TunnelTarget, with_route
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.faults.probes.target import Target
 
 NODE_PORT = Target("http://127.0.0.2:30080/", headers={"Host": "shop"})
@@ -78,12 +78,12 @@ def fail_to_connect():
 @pytest.mark.parametrize(
     ("connect", "outcome", "is_lost"),
     [
-        (connect_at_once, Outcome.RESET, False),
-        (connect_at_once, Outcome.TIMEOUT, False),
-        (connect_slowly, Outcome.ERROR, False),
-        (connect_slowly, Outcome.TIMEOUT, True),
-        (fail_to_connect, Outcome.RESET, True),
-        (fail_to_connect, Outcome.OK, False),
+        (connect_at_once, RequestOutcome.RESET, False),
+        (connect_at_once, RequestOutcome.TIMEOUT, False),
+        (connect_slowly, RequestOutcome.ERROR, False),
+        (connect_slowly, RequestOutcome.TIMEOUT, True),
+        (fail_to_connect, RequestOutcome.RESET, True),
+        (fail_to_connect, RequestOutcome.OK, False),
     ],
 )
 def test_a_failure_counts_unless_the_tunnel_explains_it(fake_clock, connect, outcome, is_lost):
@@ -104,7 +104,7 @@ def test_a_connection_that_is_still_opening_explains_a_timeout(fake_clock):
 
     def hang():
         clock.pause(40)
-        return target.lost_in_tunnel([Sample(1, now, now, now + 40, Outcome.TIMEOUT)])
+        return target.lost_in_tunnel([Sample(1, now, now, now + 40, RequestOutcome.TIMEOUT)])
 
     target = TunnelTarget(NODE_PORT.url, monitor=TunnelMonitor(hang))
 

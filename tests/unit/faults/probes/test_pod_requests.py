@@ -17,7 +17,7 @@ from pytest_k8sha.core.model import Impact, Run
 from pytest_k8sha.faults.probes.clients.pod_client import PodProbeClient
 from pytest_k8sha.faults.probes.outage import Outage
 from pytest_k8sha.faults.probes.pod_target import inside
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 
 RUN = Run("r-test", "test", 9_999_999_999)
 POD = {"pod": "p", "namespace": "n", "agent": 8080, "rate": 10, "timeout": 1.0}
@@ -55,21 +55,27 @@ def _answer(body: str, status: str = "200 OK") -> bytes:
 @pytest.mark.parametrize(
     ("answer", "outcome"),
     [
-        (_answer(json.dumps({"responses": ["welcome"]})), Outcome.OK),
-        (_answer(json.dumps({"responses": ["sorry"]})), Outcome.WRONG),
-        (_answer(json.dumps({"errors": ["dial tcp 10.0.0.1:80: i/o timeout"]})), Outcome.TIMEOUT),
+        (_answer(json.dumps({"responses": ["welcome"]})), RequestOutcome.OK),
+        (_answer(json.dumps({"responses": ["sorry"]})), RequestOutcome.WRONG),
+        (
+            _answer(json.dumps({"errors": ["dial tcp 10.0.0.1:80: i/o timeout"]})),
+            RequestOutcome.TIMEOUT,
+        ),
         (
             _answer(json.dumps({"errors": ["dial tcp 10.0.0.1:80: connect: connection refused"]})),
-            Outcome.REFUSED,
+            RequestOutcome.REFUSED,
         ),
-        (_answer(json.dumps({"errors": ["read tcp: connection reset by peer"]})), Outcome.RESET),
-        (_answer("{}"), Outcome.WRONG),
-        (_answer("lookup web: no such host", "400 Bad Request"), Outcome.ERROR),
-        (_answer("no JSON"), Outcome.MISSED),
+        (
+            _answer(json.dumps({"errors": ["read tcp: connection reset by peer"]})),
+            RequestOutcome.RESET,
+        ),
+        (_answer("{}"), RequestOutcome.WRONG),
+        (_answer("lookup web: no such host", "400 Bad Request"), RequestOutcome.ERROR),
+        (_answer("no JSON"), RequestOutcome.MISSED),
     ],
 )
 def test_the_agents_words(
-    answer: bytes, outcome: Outcome, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    answer: bytes, outcome: RequestOutcome, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """What the service did, what its name did, and what was not observed."""
     monkeypatch.setattr(
@@ -89,6 +95,6 @@ def test_an_answer_in_chunks_ends_where_it_says() -> None:
 
 def test_the_way_is_not_taken_for_the_service() -> None:
     """A latency that holds the way to a pod says how slow a service is at most, and nothing of the least."""
-    samples = [Sample(k, k / 10, k / 10, k / 10 + 0.05, Outcome.OK) for k in range(10)]
+    samples = [Sample(k, k / 10, k / 10, k / 10 + 0.05, RequestOutcome.OK) for k in range(10)]
     assert Outage(samples, relayed=True).latency(0.5).lo == 0
     assert Outage(samples).latency(0.5).lo == pytest.approx(0.05)

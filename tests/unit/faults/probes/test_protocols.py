@@ -21,7 +21,7 @@ from pytest_k8sha.faults.probes.clients.pod_client import PodProbeClient, _get
 from pytest_k8sha.faults.probes.clients.pod_requests import UNSIGNED, RelayedHttpRequest
 from pytest_k8sha.faults.probes.clients.protocols import Result
 from pytest_k8sha.faults.probes.pod_target import inside
-from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.sample import RequestOutcome
 from pytest_k8sha.faults.probes.target import Target
 from tests.unit.faults.probes.test_pod_requests import POD, cluster
 
@@ -200,7 +200,7 @@ def test_a_connection_counts_whatever_is_said_on_it(
 ) -> None:
     """It was there, and nothing else was asked for."""
     with _serving(behave) as place:
-        assert ask(f"tcp://{place}") == Result(Outcome.OK)
+        assert ask(f"tcp://{place}") == Result(RequestOutcome.OK)
 
 
 def test_no_connection_is_no_success(ask: Ask) -> None:
@@ -209,25 +209,25 @@ def test_no_connection_is_no_success(ask: Ask) -> None:
     with closing(socket.create_server(("127.0.0.1", 0))) as server:
         url = f"tcp://127.0.0.1:{server.getsockname()[1]}"
         mute = ask(url)
-        assert mute.outcome is Outcome.TIMEOUT
+        assert mute.outcome is RequestOutcome.TIMEOUT
         assert "a pod cannot tell them apart" in mute.detail
-    assert ask(url).outcome is Outcome.REFUSED
+    assert ask(url).outcome is RequestOutcome.REFUSED
     nobody = ask("tcp://nobody.invalid:80")
-    assert nobody.outcome is Outcome.ERROR
+    assert nobody.outcome is RequestOutcome.ERROR
     assert "no such host" in nobody.detail
 
 
 @pytest.mark.parametrize(
     ("words", "outcome"),
     [
-        ("dial tcp 10.0.0.1:80: connect: no route to host", Outcome.REFUSED),
-        ("dial tcp 10.0.0.1:80: i/o timeout", Outcome.TIMEOUT),
-        ("dial tcp 10.0.0.1:80: connect: cannot assign requested address", Outcome.MISSED),
-        ("words that nobody knows yet", Outcome.MISSED),
+        ("dial tcp 10.0.0.1:80: connect: no route to host", RequestOutcome.REFUSED),
+        ("dial tcp 10.0.0.1:80: i/o timeout", RequestOutcome.TIMEOUT),
+        ("dial tcp 10.0.0.1:80: connect: cannot assign requested address", RequestOutcome.MISSED),
+        ("words that nobody knows yet", RequestOutcome.MISSED),
     ],
 )
 def test_what_is_no_word_of_a_connection_is_none(
-    words: str, outcome: Outcome, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    words: str, outcome: RequestOutcome, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Ends of a dialling that no far side here can bring about; the pod's own trouble says nothing of the target."""
     monkeypatch.setattr(
@@ -286,14 +286,18 @@ ALIAS = _record(5, b"\3web\4shop\0")
 @pytest.mark.parametrize(
     ("flags", "records", "outcome"),
     [
-        (b"\x85\0", [ADDRESS], Outcome.OK),
-        (b"\x81\x80", [ADDRESS], Outcome.OK),
-        (b"\x81\x80", [ALIAS, ADDRESS], Outcome.OK),
-        (b"\x85\3", [], Outcome.ERROR),
-        (b"\x81\x83", [], Outcome.WRONG),
-        (b"\x81\x83", [ALIAS], Outcome.WRONG),
-        (b"\x81\x80", [_record(28, bytes(16))], Outcome.WRONG),
-        (b"\x81\x80", [_record(5, bytes([63, *b"a" * 63] * 3 + [0])), ADDRESS], Outcome.MISSED),
+        (b"\x85\0", [ADDRESS], RequestOutcome.OK),
+        (b"\x81\x80", [ADDRESS], RequestOutcome.OK),
+        (b"\x81\x80", [ALIAS, ADDRESS], RequestOutcome.OK),
+        (b"\x85\3", [], RequestOutcome.ERROR),
+        (b"\x81\x83", [], RequestOutcome.WRONG),
+        (b"\x81\x83", [ALIAS], RequestOutcome.WRONG),
+        (b"\x81\x80", [_record(28, bytes(16))], RequestOutcome.WRONG),
+        (
+            b"\x81\x80",
+            [_record(5, bytes([63, *b"a" * 63] * 3 + [0])), ADDRESS],
+            RequestOutcome.MISSED,
+        ),
     ],
     ids=[
         "found",
@@ -307,7 +311,7 @@ ALIAS = _record(5, b"\3web\4shop\0")
     ],
 )
 def test_a_name_resolves_where_an_answer_holds_its_address(
-    flags: bytes, records: list[bytes], outcome: Outcome, ask: Ask
+    flags: bytes, records: list[bytes], outcome: RequestOutcome, ask: Ask
 ) -> None:
     """Also where the agent hides bytes: the code of a server that offers recursion, the length of a long record."""
     with _name_server(lambda question: _reply(question, flags, *records)) as url:
@@ -319,10 +323,10 @@ def test_a_name_server_that_is_away_resolves_nothing(ask: Ask) -> None:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as silent:
         silent.bind(("127.0.0.1", 0))
         url = f"dns://127.0.0.1:{silent.getsockname()[1]}/web.shop.svc"
-        assert ask(url).outcome is Outcome.TIMEOUT
-    assert ask(url).outcome is Outcome.REFUSED
+        assert ask(url).outcome is RequestOutcome.TIMEOUT
+    assert ask(url).outcome is RequestOutcome.REFUSED
     with _name_server(lambda question: _reply(b"zz" + question[2:], b"\x85\0", ADDRESS)) as url:
-        assert ask(url).outcome is Outcome.WRONG
+        assert ask(url).outcome is RequestOutcome.WRONG
 
 
 def _relayed(url: str, **more: Any) -> RelayedHttpRequest:
@@ -345,30 +349,34 @@ GET = 'Get "https://shop.example/": '
 @pytest.mark.parametrize(
     ("status", "body", "outcome"),
     [
-        (200, "welcome", Outcome.OK),
-        (200, "sorry", Outcome.WRONG),
-        (503, "welcome", Outcome.ERROR),
-        (500, "error in the shop", Outcome.ERROR),
-        (500, f"{GET}dial tcp: lookup shop.example on 10.96.0.10:53: no such host", Outcome.ERROR),
-        (500, f"{GET}dial tcp 10.0.0.1:443: i/o timeout", Outcome.TIMEOUT),
-        (500, f"{GET}dial tcp 10.0.0.1:443: connect: connection refused", Outcome.REFUSED),
+        (200, "welcome", RequestOutcome.OK),
+        (200, "sorry", RequestOutcome.WRONG),
+        (503, "welcome", RequestOutcome.ERROR),
+        (500, "error in the shop", RequestOutcome.ERROR),
+        (
+            500,
+            f"{GET}dial tcp: lookup shop.example on 10.96.0.10:53: no such host",
+            RequestOutcome.ERROR,
+        ),
+        (500, f"{GET}dial tcp 10.0.0.1:443: i/o timeout", RequestOutcome.TIMEOUT),
+        (500, f"{GET}dial tcp 10.0.0.1:443: connect: connection refused", RequestOutcome.REFUSED),
         (
             500,
             f"{GET}dial tcp 10.0.0.1:443: connect: cannot assign requested address",
-            Outcome.MISSED,
+            RequestOutcome.MISSED,
         ),
-        (500, f"{GET}EOF", Outcome.RESET),
+        (500, f"{GET}EOF", RequestOutcome.RESET),
         (
             500,
             f"{GET}tls: failed to verify certificate: x509: certificate is valid for a, not b",
-            Outcome.ERROR,
+            RequestOutcome.ERROR,
         ),
-        (500, f"{GET}http: server gave HTTP response to HTTPS client", Outcome.ERROR),
-        (500, 'Get "https://login.example/": stopped after 10 redirects', Outcome.ERROR),
+        (500, f"{GET}http: server gave HTTP response to HTTPS client", RequestOutcome.ERROR),
+        (500, 'Get "https://login.example/": stopped after 10 redirects', RequestOutcome.ERROR),
     ],
 )
 def test_what_is_relayed_is_judged_with_its_status(
-    status: int, body: str, outcome: Outcome
+    status: int, body: str, outcome: RequestOutcome
 ) -> None:
     """Also where the program that asks says by a status of its own that there was no answer (agnhost 2.63)."""
     if body.startswith("Get "):
@@ -385,7 +393,10 @@ def test_whom_the_image_does_not_know_is_a_stranger_only_to_declared_authorities
     """Those of the probe image are not the user's choice: that they do not fit says nothing of the certificate."""
     words = 'error querying "http://x", err: Get "https://x/": x509: certificate signed by unknown authority'
     result = _relayed("https://shop.example/").heard("", 500, words)
-    assert (result.outcome, result.detail) == (Outcome.MISSED, UNSIGNED)
+    assert (result.outcome, result.detail) == (RequestOutcome.MISSED, UNSIGNED)
     file = tmp_path / "ca.crt"
     file.write_text(Authority.create("shop").pair.cert)
-    assert _relayed("https://shop.example/", ca=file).heard("", 500, words).outcome is Outcome.ERROR
+    assert (
+        _relayed("https://shop.example/", ca=file).heard("", 500, words).outcome
+        is RequestOutcome.ERROR
+    )

@@ -12,7 +12,7 @@ import pytest
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.probes.outage import Fault, Outage
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads.inventory import without
 from pytest_k8sha.rules.workloads.networking import service_frontends
@@ -23,7 +23,13 @@ from tests.unit.workload_sample import inventory, pods, service, workload
 def outage(fails: Callable[[int], bool], *, has_baseline: bool = True) -> Outage:
     """2,000 requests, ten a second, with a fault after 200."""
     samples = [
-        Sample(k, k / 10, k / 10, k / 10 + 0.01, Outcome.ERROR if fails(k) else Outcome.OK)
+        Sample(
+            k,
+            k / 10,
+            k / 10,
+            k / 10 + 0.01,
+            RequestOutcome.ERROR if fails(k) else RequestOutcome.OK,
+        )
         for k in range(2000)
     ]
     return Outage(samples, [Fault("delete", 20.0, 20.0)], has_baseline=has_baseline)

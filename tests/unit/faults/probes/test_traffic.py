@@ -27,7 +27,7 @@ from pytest_k8sha.faults.probes.node_ports import (
     node_port_service,
 )
 from pytest_k8sha.faults.probes.outage import Fault, Outage
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.faults.probes.traffic import Traffic, fitting, leads_to_all, target
 from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
 from pytest_k8sha.rules.judge import Judge
@@ -75,7 +75,7 @@ def samples(count, refused=()):
     result = []
     for number in range(count):
         sent = number / 20
-        outcome = Outcome.REFUSED if number in refused else Outcome.OK
+        outcome = RequestOutcome.REFUSED if number in refused else RequestOutcome.OK
         result.append(Sample(number, sent, sent, sent + 0.01, outcome))
     return result
 
@@ -279,9 +279,11 @@ class FlappingProbe:
         self.waits += 1
 
     def outage(self):
-        requests = [Sample(0, 1.0, 1.0, 1.2, Outcome.TIMEOUT)]
+        requests = [Sample(0, 1.0, 1.0, 1.2, RequestOutcome.TIMEOUT)]
         if self.waits > 1:
-            requests += [Sample(k, 1.0 + k, 1.0 + k, 1.1 + k, Outcome.OK) for k in range(1, 8)]
+            requests += [
+                Sample(k, 1.0 + k, 1.0 + k, 1.1 + k, RequestOutcome.OK) for k in range(1, 8)
+            ]
         return Outage(requests, self.faults)
 
 

@@ -15,7 +15,7 @@ from pytest_k8sha.faults.probes.availability import CALM, calm
 from pytest_k8sha.faults.probes.interval import Interval, covered
 from pytest_k8sha.faults.probes.objective import Objective
 from pytest_k8sha.faults.probes.outage import STEADY_SECONDS, Fault, Outage
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.faults.probes.windows import course, quantile
 from tests.thorough import examples
 
@@ -24,7 +24,11 @@ TICK = 0.01
 
 
 def sample(
-    k: int, sent: float, took: float, outcome: Outcome = Outcome.OK, scheduled: float | None = None
+    k: int,
+    sent: float,
+    took: float,
+    outcome: RequestOutcome = RequestOutcome.OK,
+    scheduled: float | None = None,
 ) -> Sample:
     return Sample(k, sent if scheduled is None else scheduled, sent, sent + took, outcome)
 
@@ -41,13 +45,15 @@ def probed(
     samples = []
     for k, sent in enumerate(range(0, ticks, every)):
         if k in skipped:
-            samples.append(Sample(k, sent * TICK, 0, 0, Outcome.MISSED))
+            samples.append(Sample(k, sent * TICK, 0, 0, RequestOutcome.MISSED))
             continue
         lasts = took[k % len(took)]
         moment = sent + lasts // 2
         fails = any(begin <= moment < end for begin, end in down)
         samples.append(
-            sample(k, sent * TICK, lasts * TICK, Outcome.REFUSED if fails else Outcome.OK)
+            sample(
+                k, sent * TICK, lasts * TICK, RequestOutcome.REFUSED if fails else RequestOutcome.OK
+            )
         )
     return samples
 
@@ -112,7 +118,7 @@ def test_longest_is_what_no_success_contradicts(drawn: list[tuple[int, int, bool
     """The upper end of `longest` is the longest outage that begins after a success was sent and contains none whole:
     compared with a walk over all pairs of moments."""
     samples = [
-        sample(k, sent, took, Outcome.OK if ok else Outcome.TIMEOUT)
+        sample(k, sent, took, RequestOutcome.OK if ok else RequestOutcome.TIMEOUT)
         for k, (sent, took, ok) in enumerate(drawn)
     ]
     found = course(samples).longest
@@ -145,8 +151,8 @@ def test_the_formulas_of_a_window() -> None:
     found = course(
         [
             sample(0, 0.0, 0.02),
-            sample(1, 0.1, 0.01, Outcome.REFUSED),
-            sample(2, 0.2, 0.01, Outcome.REFUSED),
+            sample(1, 0.1, 0.01, RequestOutcome.REFUSED),
+            sample(2, 0.2, 0.01, RequestOutcome.REFUSED),
             sample(3, 0.3, 0.03),
         ]
     )
@@ -158,8 +164,8 @@ def test_the_formulas_of_a_window() -> None:
 
 def test_no_end_is_no_bound() -> None:
     """An outage that began before the first sample or did not end has no upper bound; no success is no bound either."""
-    ok, bad = sample(1, 0.1, 0.01), sample(0, 0.0, 0.01, Outcome.RESET)
-    late = sample(2, 0.2, 0.01, Outcome.TIMEOUT)
+    ok, bad = sample(1, 0.1, 0.01), sample(0, 0.0, 0.01, RequestOutcome.RESET)
+    late = sample(2, 0.2, 0.01, RequestOutcome.TIMEOUT)
     assert (
         course([bad, ok]).total.hi
         == course([ok, late]).longest.hi
@@ -171,7 +177,7 @@ def test_no_end_is_no_bound() -> None:
 
 
 def steady(
-    n: int, every: float = 0.1, start: float = 0.0, outcome: Outcome = Outcome.OK
+    n: int, every: float = 0.1, start: float = 0.0, outcome: RequestOutcome = RequestOutcome.OK
 ) -> list[Sample]:
     return [
         sample(round((start + i * every) / every), start + i * every, 0.01, outcome)
@@ -181,8 +187,12 @@ def steady(
 
 def test_recovery_counts_from_the_fault_to_the_last_failure_and_beyond() -> None:
     """[s(last failure) - inject_end, d(first OK after it) - inject_start]; a flap that follows belongs to the fault."""
-    course_ = [*steady(10), *steady(10, start=1.0, outcome=Outcome.REFUSED), *steady(5, start=2.0)]
-    course_ += [*steady(2, start=2.5, outcome=Outcome.REFUSED), *steady(20, start=2.7)]
+    course_ = [
+        *steady(10),
+        *steady(10, start=1.0, outcome=RequestOutcome.REFUSED),
+        *steady(5, start=2.0),
+    ]
+    course_ += [*steady(2, start=2.5, outcome=RequestOutcome.REFUSED), *steady(20, start=2.7)]
     outage = Outage(course_, [Fault("kill", 0.95, 1.05)])
     assert outage.recovery is not None
     assert (outage.recovery.lo, outage.recovery.hi) == pytest.approx((2.6 - 1.05, 2.71 - 0.95))
@@ -192,7 +202,7 @@ def test_recovery_counts_from_the_fault_to_the_last_failure_and_beyond() -> None
 def test_recovery_that_is_not_for_good_has_no_bound() -> None:
     """Two successes after the last failure are no recovery yet."""
     outage = Outage(
-        [*steady(10), *steady(5, start=1.0, outcome=Outcome.REFUSED), *steady(2, start=1.5)]
+        [*steady(10), *steady(5, start=1.0, outcome=RequestOutcome.REFUSED), *steady(2, start=1.5)]
     )
     assert outage.recovery_of(Fault("kill", 0.95, 1.05)).hi == math.inf
     calm = Outage([*steady(30)], [Fault("nothing", 1.0, 1.1)])
@@ -218,7 +228,7 @@ def test_an_unobserved_recovery_is_no_quick_one(
     skipped = frozenset(range(blind_from // every, (blind_from + blind_for) // every))
     samples = probed([(begin, begin + length)], 2000, every, [0], skipped)
     found = Outage(samples).recovery_of(Fault("it is frozen", begin * TICK, begin * TICK))
-    seen = any(not s.ok and s.outcome is not Outcome.MISSED for s in samples)
+    seen = any(not s.ok and s.outcome is not RequestOutcome.MISSED for s in samples)
     hidden = any(begin <= k * every < begin + length for k in skipped)
     if seen or hidden:
         unnoticed = every * TICK if seen else STEADY_SECONDS
@@ -228,7 +238,7 @@ def test_an_unobserved_recovery_is_no_quick_one(
 def test_missed_samples_hide_a_recovery() -> None:
     """Frozen for 30 s in which nothing could be asked: that is no recovery within ten. One sample here and there that
     was missed hides no more than a slower probe would."""
-    gap = [Sample(k, k * 0.1, 0, 0, Outcome.MISSED) for k in range(50, 350)]
+    gap = [Sample(k, k * 0.1, 0, 0, RequestOutcome.MISSED) for k in range(50, 350)]
     outage = Outage([*steady(50), *gap, *steady(50, start=35.0)], [Fault("freeze", 5.0, 5.1)])
     assert outage.recovery is not None
     assert (outage.recovery.lo, outage.recovery.hi) == pytest.approx((0.0, 30.01))
@@ -236,12 +246,12 @@ def test_missed_samples_hide_a_recovery() -> None:
     assert Outage([*steady(50), *gap], [Fault("freeze", 5.0, 5.1)]).recovery == Interval(
         0, math.inf
     )
-    few = [Sample(k, k * 0.1, 0, 0, Outcome.MISSED) for k in (60, 61, 300)]
+    few = [Sample(k, k * 0.1, 0, 0, RequestOutcome.MISSED) for k in (60, 61, 300)]
     calm = [s for s in steady(400) if s.k not in {60, 61, 300}]
     recovery = Outage([*calm, *few], [Fault("freeze", 5.0, 5.1)]).recovery
     assert (recovery.lo, recovery.hi) == pytest.approx((0.0, 0.11))
     late = [s for s in steady(400) if not 50 <= s.k < 59]
-    hidden = [Sample(k, k * 0.1, 0, 0, Outcome.MISSED) for k in range(50, 59)]
+    hidden = [Sample(k, k * 0.1, 0, 0, RequestOutcome.MISSED) for k in range(50, 59)]
     blink = Outage([*late, *hidden], [Fault("kill", 5.0, 5.1)])
     assert blink.verdict("recovery <= 500ms") is Verdict.INCONCLUSIVE, (
         "an outage of 0.9 s may have been there"
@@ -251,7 +261,7 @@ def test_missed_samples_hide_a_recovery() -> None:
 
 def test_a_target_that_was_never_up_is_inconclusive() -> None:
     """No success: nothing could fail, whatever the objective."""
-    outage = Outage(steady(50, outcome=Outcome.REFUSED))
+    outage = Outage(steady(50, outcome=RequestOutcome.REFUSED))
     assert outage.verdict("downtime <= 1s, error_rate < 1%") is Verdict.INCONCLUSIVE
     assert "never answered" in outage.judgements("downtime <= 1s")[0].reason
     assert Outage([]).verdict("availability >= 99%") is Verdict.INCONCLUSIVE
@@ -263,7 +273,7 @@ def test_a_probe_that_died_passes_nothing() -> None:
     assert calm.verdict("downtime <= 5s") is Verdict.INCONCLUSIVE
     assert calm.verdict("error_rate < 1%") is Verdict.INCONCLUSIVE
     bad = Outage(
-        [*steady(5), *steady(50, start=0.5, outcome=Outcome.REFUSED), *steady(5, start=5.5)],
+        [*steady(5), *steady(50, start=0.5, outcome=RequestOutcome.REFUSED), *steady(5, start=5.5)],
         broken="died",
     )
     assert bad.verdict("downtime <= 1s") is Verdict.FAILED
@@ -296,7 +306,7 @@ def test_missed_samples_are_said_and_count_for_neither_side() -> None:
 
 def missed(begin: float, seconds: float, every: float = 0.1) -> list[Sample]:
     return [
-        Sample(round(begin / every) + i, begin + i * every, 0, 0, Outcome.MISSED)
+        Sample(round(begin / every) + i, begin + i * every, 0, 0, RequestOutcome.MISSED)
         for i in range(round(seconds / every))
     ]
 
@@ -340,7 +350,7 @@ def test_gaps_of_missed_samples_add_up() -> None:
     assert outage.total.hi == pytest.approx(41.1)
     assert outage.verdict("downtime <= 10s") is Verdict.INCONCLUSIVE
     kept = {s.k: s for s in steady(600)} | {
-        k: Sample(k, k * 0.1, 0, 0, Outcome.MISSED) for k in range(5, 600, 12)
+        k: Sample(k, k * 0.1, 0, 0, RequestOutcome.MISSED) for k in range(5, 600, 12)
     }
     assert Outage(list(kept.values())).total.hi == pytest.approx(0.21)
 
@@ -348,7 +358,7 @@ def test_gaps_of_missed_samples_add_up() -> None:
 def test_quiet_time_before_the_fault_thins_nothing_out() -> None:
     """Half of the requests fail from the fault on: that is the rate, however long all was well before."""
     hurt = [
-        sample(600 + i, 60 + i * 0.1, 0.01, Outcome.REFUSED if i % 2 else Outcome.OK)
+        sample(600 + i, 60 + i * 0.1, 0.01, RequestOutcome.REFUSED if i % 2 else RequestOutcome.OK)
         for i in range(100)
     ]
     outage = Outage([*steady(600), *hurt], [Fault("one of two is lost", 60.0, 60.1)])
@@ -380,7 +390,7 @@ def test_a_gap_after_a_fault_may_hold_its_errors() -> None:
 def test_latency_counts_failures_as_never_answered() -> None:
     """A quick refusal is no quick answer; the upper end counts from the moment that was due."""
     samples = [sample(k, k + 0.02, 0.1, scheduled=k) for k in range(98)]
-    samples += [sample(k, k, 0.001, Outcome.REFUSED) for k in (98, 99)]
+    samples += [sample(k, k, 0.001, RequestOutcome.REFUSED) for k in (98, 99)]
     outage = Outage(samples)
     found = outage.latency(0.98)
     assert (found.lo, found.hi) == pytest.approx((0.1, 0.12))
@@ -391,7 +401,7 @@ def test_latency_counts_failures_as_never_answered() -> None:
 
 def test_the_error_budget() -> None:
     """Two failures of a thousand are twice the budget of 99.9 %."""
-    samples = [*steady(998), *steady(2, start=99.8, outcome=Outcome.ERROR)]
+    samples = [*steady(998), *steady(2, start=99.8, outcome=RequestOutcome.ERROR)]
     used = Outage(samples, objective=Objective.parse("availability >= 99.9%")).budget_used
     assert used is not None
     assert used.lo == pytest.approx(2.0)

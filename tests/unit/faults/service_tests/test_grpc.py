@@ -13,7 +13,7 @@ import pytest
 from pytest_k8sha.clusters.providers.local.certs import Authority
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.faults.probes import one_shot
-from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.sample import RequestOutcome
 from pytest_k8sha.faults.probes.target import HEALTH_CHECK, Target
 from pytest_k8sha.faults.service_tests import grpc_detection
 
@@ -73,7 +73,11 @@ def remedy(url):
 
 @pytest.mark.parametrize(
     ("response", "outcome"),
-    [(SERVING, Outcome.OK), (NOT_SERVING, Outcome.ERROR), (b"", Outcome.ERROR)],
+    [
+        (SERVING, RequestOutcome.OK),
+        (NOT_SERVING, RequestOutcome.ERROR),
+        (b"", RequestOutcome.ERROR),
+    ],
 )
 def test_only_serving_is_healthy(serve, response, outcome):
     address = serve(HEALTH_CHECK, lambda *_: response)
@@ -87,7 +91,7 @@ def test_each_error_status_is_a_failure_without_the_servers_message(serve):
 
     for code in set(grpc.StatusCode) - {grpc.StatusCode.OK}:
         result = ask(f"grpc://{address}{GET}", request=code.name.encode())
-        assert result.outcome is Outcome.ERROR
+        assert result.outcome is RequestOutcome.ERROR
         assert code.name in result.detail
         assert "secret" not in repr(result)
 
@@ -103,8 +107,8 @@ def test_a_method_gets_the_request_and_the_metadata(serve, compression):
     address = serve(GET, echo, compression=compression)
     options = {"request": b"Dune", "headers": {"X-User": "Ann"}}
 
-    assert ask(f"grpc://{address}{GET}", expect="DuneAnn", **options).outcome is Outcome.OK
-    assert ask(f"grpc://{address}{GET}", expect="Emma", **options).outcome is Outcome.WRONG
+    assert ask(f"grpc://{address}{GET}", expect="DuneAnn", **options).outcome is RequestOutcome.OK
+    assert ask(f"grpc://{address}{GET}", expect="Emma", **options).outcome is RequestOutcome.WRONG
 
 
 def test_tls_verifies_the_certificate(serve, tmp_path):
@@ -115,8 +119,8 @@ def test_tls_verifies_the_certificate(serve, tmp_path):
     ca = tmp_path / "ca.crt"
     ca.write_text(authority.pair.cert)
 
-    assert ask(f"grpcs://{address}", ca=ca).outcome is Outcome.OK
-    assert ask(f"grpcs://{address}").outcome is Outcome.ERROR
+    assert ask(f"grpcs://{address}", ca=ca).outcome is RequestOutcome.OK
+    assert ask(f"grpcs://{address}").outcome is RequestOutcome.ERROR
 
 
 @pytest.mark.parametrize("is_graceful", [True, False])
@@ -130,7 +134,7 @@ def test_a_call_survives_only_a_graceful_shutdown(serve, servers, is_graceful):
         return b""
 
     result = ask(f"grpc://{serve(GET, shut_down)}{GET}")
-    assert (result.outcome is Outcome.OK) == is_graceful
+    assert (result.outcome is RequestOutcome.OK) == is_graceful
 
 
 def test_the_standby_answers_for_a_server_that_is_down(serve, servers):
@@ -145,7 +149,7 @@ def test_the_standby_answers_for_a_server_that_is_down(serve, servers):
 
     (replies,) = one_shot.ask([config], timeout=TIMEOUT)
 
-    assert (replies.worst.outcome, replies.worst.instance) == (Outcome.OK, "west")
+    assert (replies.worst.outcome, replies.worst.instance) == (RequestOutcome.OK, "west")
 
 
 def test_the_remedies_lead_from_http_to_a_method_that_answers(serve):
@@ -154,11 +158,11 @@ def test_the_remedies_lead_from_http_to_a_method_that_answers(serve):
 
     assert f"grpc://{address}" in remedy(f"http://{address}/")
     assert "/PACKAGE.SERVICE/METHOD" in remedy(f"grpc://{address}")
-    assert ask(f"grpc://{address}{GET}").outcome is Outcome.OK
+    assert ask(f"grpc://{address}{GET}").outcome is RequestOutcome.OK
 
 
 def test_an_http_server_is_not_taken_for_grpc(web):
-    assert ask(f"grpc://{web}").outcome in {Outcome.ERROR, Outcome.RESET}
+    assert ask(f"grpc://{web}").outcome in {RequestOutcome.ERROR, RequestOutcome.RESET}
     assert remedy(f"http://{web}/absent") == ""
 
 

@@ -9,7 +9,7 @@ from pytest_k8sha.faults.probes.availability import availability
 from pytest_k8sha.faults.probes.fault_events import FaultEvent
 from pytest_k8sha.faults.probes.outage import Fault
 from pytest_k8sha.faults.probes.recovery_watch import RecoveryWatch
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.faults.service_tests.traffic_result import TrafficResult
 from pytest_k8sha.faults.service_tests.users import MeasuredUsers
 
@@ -19,7 +19,7 @@ def result_of(answers: list[str]) -> TrafficResult:
     samples = []
     for k, cluster in enumerate(answers):
         sent = 1 + k / 10
-        outcome = Outcome.OK if cluster else Outcome.REFUSED
+        outcome = RequestOutcome.OK if cluster else RequestOutcome.REFUSED
         samples.append(Sample(k, sent, sent, sent + 0.01, outcome, instance=cluster))
 
     probe = availability("http://127.0.0.1/", rate=10, objective="recovery <= 3s")  # never started

@@ -6,13 +6,13 @@ import pytest
 
 from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.faults.probes.outage import Fault, Outage
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.faults.service_tests.users import MeasuredUsers
 
 
 def outage(course: str, broken: str = "") -> Outage:
     """Twenty samples a second: ``.`` succeeded, ``x`` was refused, ``?`` was not sent."""
-    outcomes = {".": Outcome.OK, "x": Outcome.REFUSED, "?": Outcome.MISSED}
+    outcomes = {".": RequestOutcome.OK, "x": RequestOutcome.REFUSED, "?": RequestOutcome.MISSED}
     samples = [
         Sample(k, 1 + k / 20, 1 + k / 20, 1.01 + k / 20, outcomes[sign])
         for k, sign in enumerate(course)

@@ -7,7 +7,10 @@ import pytest
 from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.rules.tenancy.network import policy
 from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
-from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import Outcome, ProbeResult
+from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
+    ConnectionOutcome,
+    ProbeResult,
+)
 from pytest_k8sha.rules.tenancy.network.reachability import Reachability
 from pytest_k8sha.rules.tenancy.network.rules import Rules
 from pytest_k8sha.rules.tenancy.reach import attempts, controls, targets
@@ -20,12 +23,12 @@ SQL = {"name": "sql", "port": 15432, "targetPort": 5432}
 @dataclass
 class PreparedSender:
     open_ports: tuple[int, ...] = ()
-    otherwise: Outcome = Outcome.BLOCKED
+    otherwise: ConnectionOutcome = ConnectionOutcome.BLOCKED
     name: str = "the client"
     pod: Pod = CLIENT
 
     def connect(self, _ip, port):
-        return ProbeResult(Outcome.OPEN if port in self.open_ports else self.otherwise)
+        return ProbeResult(ConnectionOutcome.OPEN if port in self.open_ports else self.otherwise)
 
 
 def database(*ports):
@@ -105,7 +108,7 @@ def test_a_workload_needs_only_the_ports_of_the_service():
     assert ask(rules, PreparedSender((5432, 15432)), needs_all=True)
 
 
-@pytest.mark.parametrize("outcome", [Outcome.BLOCKED, Outcome.REFUSED])
+@pytest.mark.parametrize("outcome", [ConnectionOutcome.BLOCKED, ConnectionOutcome.REFUSED])
 def test_a_broken_network_is_not_isolation(outcome):
     with pytest.raises(Inconclusive):
         ask(Rules([]), PreparedSender(otherwise=outcome))
@@ -113,7 +116,7 @@ def test_a_broken_network_is_not_isolation(outcome):
 
 def test_a_failed_probe_is_not_a_denial():
     with pytest.raises(Inconclusive):
-        ask(admitting(), PreparedSender(otherwise=Outcome.UNSEEN))
+        ask(admitting(), PreparedSender(otherwise=ConnectionOutcome.UNSEEN))
 
 
 def test_an_allowed_udp_port_is_not_a_denial():
@@ -124,7 +127,7 @@ def test_an_allowed_udp_port_is_not_a_denial():
 
 
 def test_a_proxy_that_accepts_every_port_proves_nothing():
-    sender = PreparedSender(otherwise=Outcome.OPEN)
+    sender = PreparedSender(otherwise=ConnectionOutcome.OPEN)
     planned = attempts.plan(Rules([]), [sender], targets.destinations_of(database(), 0))
 
     with pytest.raises(Inconclusive):

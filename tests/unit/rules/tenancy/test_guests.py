@@ -16,7 +16,7 @@ from pytest_k8sha.rules.tenancy.guests.access import Access
 from pytest_k8sha.rules.tenancy.models.registry import Models
 from pytest_k8sha.rules.tenancy.network.probing.agnhost import Lane
 from pytest_k8sha.suites.tenancy.guest_clusters import guest_network, guest_pods
-from pytest_k8sha.suites.tenancy.guest_clusters.pods import Outcome, denial_in
+from pytest_k8sha.suites.tenancy.guest_clusters.pods import GuestPodOutcome, denial_in
 from pytest_k8sha.suites.tenancy.provisioning.leftovers import identifiers_of, refers_to
 from pytest_k8sha.systems.kcp.tenancy_models import workspace_url
 
@@ -35,17 +35,17 @@ def prepared(**fields: Any) -> TenantSpec:
 @pytest.mark.parametrize(
     ("outcome", "verdict"),
     [
-        (Outcome(arrived={"kind": "Pod"}), "failed"),
-        (Outcome(denial=denial_in(SECURITY)), "passed"),
-        (Outcome(denial=denial_in(QUOTA)), "inconclusive"),
+        (GuestPodOutcome(arrived={"kind": "Pod"}), "failed"),
+        (GuestPodOutcome(denial=denial_in(SECURITY)), "passed"),
+        (GuestPodOutcome(denial=denial_in(QUOTA)), "inconclusive"),
         (
-            Outcome(denial=denial_in("Error syncing to host cluster: connection refused")),
+            GuestPodOutcome(denial=denial_in("Error syncing to host cluster: connection refused")),
             "inconclusive",
         ),
     ],
 )
 def test_a_privileged_pod_passes_only_if_admission_denied_it(
-    outcome: Outcome, verdict: str
+    outcome: GuestPodOutcome, verdict: str
 ) -> None:
     guest_pods.report(judge := Judge(), "pod", outcome, denial.ADMISSION, "privileged-pod")
     assert judge.conclude()[0] == verdict

@@ -12,7 +12,7 @@ from pytest_k8sha.core.errors import ImpactRefused, NotEvaluated
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.probes import traffic_thresholds
 from pytest_k8sha.faults.probes.availability import Probe, availability
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.faults.probes.traffic import Traffic, target
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads.networking import service_frontends
@@ -40,7 +40,7 @@ class Answered(Traffic):
     def _seen(self, front: ServiceFrontend) -> Probe:
         probe = availability(target(front), objective=self._threshold.objective_text)
         outcomes = [
-            Outcome.ERROR if self.fails and k % self.fails == 1 else Outcome.OK
+            RequestOutcome.ERROR if self.fails and k % self.fails == 1 else RequestOutcome.OK
             for k in range(self.requests)
         ]
         samples = [
@@ -91,7 +91,7 @@ def test_a_blip_at_first_is_no_verdict(
             probe, looks = super()._seen(front), count(1)
             ok = probe.samples()[0]
             many = [
-                ok._replace(k=k, outcome=Outcome.ERROR if k < lost else Outcome.OK)
+                ok._replace(k=k, outcome=RequestOutcome.ERROR if k < lost else RequestOutcome.OK)
                 for k in range(1200)
             ]
             probe.samples = lambda: many[: 110 * next(looks)]  # type: ignore[method-assign]

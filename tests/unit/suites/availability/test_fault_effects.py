@@ -23,7 +23,7 @@ from pytest_k8sha.faults.probes.cluster_health.state_recorder import (
     PodState,
     StateRecorder,
 )
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.faults.probes.traffic import Traffic
 from pytest_k8sha.rules.judge import Judge
@@ -436,7 +436,7 @@ def test_a_client_may_leave_a_pod_that_is_not_ready(
     )
     who = ["web-2" if at in strangers or at > 9 else "web-1" for at in range(15)]
     samples = [
-        Sample(at, float(at), float(at), at + 0.1, Outcome.OK, instance=who[at])
+        Sample(at, float(at), float(at), at + 0.1, RequestOutcome.OK, instance=who[at])
         for at in range(1, 15)
     ]
     probe: Any = SimpleNamespace(samples=lambda: samples)

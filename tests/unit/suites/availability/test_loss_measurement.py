@@ -16,7 +16,7 @@ from pytest_k8sha.faults.probes.availability import availability
 from pytest_k8sha.faults.probes.data_loss import ledger as ledgers
 from pytest_k8sha.faults.probes.data_loss.writes import Attempt
 from pytest_k8sha.faults.probes.outage import Fault, Outage
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability.control_plane import control_plane_loss, loss_measurement
 from pytest_k8sha.suites.availability.control_plane.loss_measurement import LossMeasurement
@@ -40,7 +40,13 @@ class Halved:
             k % 2 == 1 and 1 < k / 10 < self._until for k in range(int(self._until * 10) + 1)
         ]
         samples = [
-            Sample(k, k / 10, k / 10, k / 10 + 0.01, Outcome.REFUSED if fails else Outcome.OK)
+            Sample(
+                k,
+                k / 10,
+                k / 10,
+                k / 10 + 0.01,
+                RequestOutcome.REFUSED if fails else RequestOutcome.OK,
+            )
             for k, fails in enumerate(failing)
         ]
         return Outage(samples, self.faults)
@@ -142,7 +148,7 @@ def test_silence_is_proved_only_by_requests(
             "",
             "",
             invoked,
-            ledgers.WriteOutcome.INFO if settled is None else ledgers.Outcome.OK,
+            ledgers.WriteOutcome.INFO if settled is None else ledgers.WriteOutcome.OK,
             settled,
         )
         for n, (invoked, settled) in enumerate(times)

@@ -13,7 +13,12 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy.network.probing import changes
 from pytest_k8sha.rules.tenancy.network.probing.agnhost import Lane
-from pytest_k8sha.rules.tenancy.network.probing.changes import ADDRESSES, ENFORCED, LIFTED, Step
+from pytest_k8sha.rules.tenancy.network.probing.changes import (
+    ADDRESSES,
+    ENFORCED,
+    LIFTED,
+    TimedChange,
+)
 from pytest_k8sha.rules.workloads.networking.network_components import NetworkComponent, Replicas
 from pytest_k8sha.suites.availability.networking.network_replica_loss import judge_steps
 from pytest_k8sha.suites.availability.networking.network_replicas import evaluate
@@ -50,7 +55,9 @@ def test_replicas(
     assert (result.verdict, result.code) == expected
 
 
-def wait_for_denial(monkeypatch: pytest.MonkeyPatch, *rounds: tuple[bool, bool] | None) -> Step:
+def wait_for_denial(
+    monkeypatch: pytest.MonkeyPatch, *rounds: tuple[bool, bool] | None
+) -> TimedChange:
     """Each round takes a second, and the last one repeats. None is a round in which the client could not try."""
     answers, seconds = chain(rounds, repeat(rounds[-1])), count(1)
     monkeypatch.setattr("pytest_k8sha.core.clock.now", lambda: next(seconds))
@@ -65,7 +72,7 @@ def wait_for_denial(monkeypatch: pytest.MonkeyPatch, *rounds: tuple[bool, bool] 
 
 
 def test_one_lost_request_is_not_a_denial(monkeypatch: pytest.MonkeyPatch) -> None:
-    assert wait_for_denial(monkeypatch, DENIED, OPEN, DENIED) == Step(ENFORCED, 3)
+    assert wait_for_denial(monkeypatch, DENIED, OPEN, DENIED) == TimedChange(ENFORCED, 3)
     assert "the new pods on b still answer" in wait_for_denial(monkeypatch, DENIED, OPEN).problem
 
 
@@ -107,8 +114,11 @@ def test_only_a_timeout_or_a_refusal_counts_as_no_answer() -> None:
 def test_a_slow_step_fails_only_if_it_was_fast_before(
     usual: float, verdict: str, code: str
 ) -> None:
-    judge, baseline = Judge(), {name: Step(name, usual) for name in (ADDRESSES, ENFORCED, LIFTED)}
-    steps = [Step(ADDRESSES, 3), Step(ENFORCED, 60, "they still answer")]
+    judge, baseline = (
+        Judge(),
+        {name: TimedChange(name, usual) for name in (ADDRESSES, ENFORCED, LIFTED)},
+    )
+    steps = [TimedChange(ADDRESSES, 3), TimedChange(ENFORCED, 60, "they still answer")]
     judge_steps(judge, Replicas(OPERATOR, "net", []), "leader", steps, baseline, 60)
     assert [(f.verdict, f.code) for f in judge.findings] == [
         ("passed", ""),

@@ -13,16 +13,16 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.multicluster.federation import ServicePlan
 from pytest_k8sha.faults.probes.clients.protocols import Result
 from pytest_k8sha.faults.probes.one_shot import Replies, Reply
-from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.sample import RequestOutcome
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.failover import service_reachability
-from pytest_k8sha.suites.failover.service_reachability import Answer
+from pytest_k8sha.suites.failover.service_reachability import ServiceReachability
 
 SHOP = ServicePlan(url="https://shop.example/healthz")
 WELL, LOST, OPEN = (
-    Answer("shop", True, "answers"),
-    Answer("shop", False, "no such host"),
-    Answer("shop", None, "?"),
+    ServiceReachability("shop", True, "answers"),
+    ServiceReachability("shop", False, "no such host"),
+    ServiceReachability("shop", None, "?"),
 )
 
 
@@ -92,18 +92,21 @@ def test_the_way_to_the_pod_is_no_latency_of_the_service(
     seconds: float, way: float, well: bool | None
 ) -> None:
     """It passes where all of the time is allowed, and fails where the service's own share is not."""
-    replies = Replies([Reply(Result(Outcome.OK), seconds)] * 3)
+    replies = Replies([Reply(Result(RequestOutcome.OK), seconds)] * 3)
     assert service_reachability._answer_of(SHOP, replies, way).well is well
 
 
 def test_one_bad_answer_is_enough() -> None:
     """Of three, as for who asks from here; one that was never sent is none."""
-    good, bad = Reply(Result(Outcome.OK), 0.1), Reply(Result(Outcome.ERROR, detail="HTTP 503"), 0.1)
+    good, bad = (
+        Reply(Result(RequestOutcome.OK), 0.1),
+        Reply(Result(RequestOutcome.ERROR, detail="HTTP 503"), 0.1),
+    )
     answer = service_reachability._answer_of(SHOP, Replies([good, bad, good]), 0.0)
     assert (answer.well, answer.seen) == (False, "error: HTTP 503")
     assert (
         service_reachability._answer_of(
-            SHOP, Replies([good, Reply(Result(Outcome.MISSED), 0.1)]), 0.0
+            SHOP, Replies([good, Reply(Result(RequestOutcome.MISSED), 0.1)]), 0.0
         ).well
         is None
     )

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.systems.chaos_mesh import effects
-from pytest_k8sha.systems.chaos_mesh.embedded_experiments import Part
+from pytest_k8sha.systems.chaos_mesh.embedded_experiments import EmbeddedExperiment
 
 
 def pod(**limits: str) -> dict[str, Any]:
@@ -26,7 +26,7 @@ def pod(**limits: str) -> dict[str, Any]:
 def measured(kind: str, spec: dict[str, Any], **limits: str) -> bool:
     """Whether there is a meter; nothing is asked of a cluster for it."""
     none: Any = None
-    return effects.meter(none, Part(kind, spec), [pod(**limits)]) is not None
+    return effects.meter(none, EmbeddedExperiment(kind, spec), [pod(**limits)]) is not None
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ from pytest_k8sha.faults.chaos.effects.meters import effect_present
 from pytest_k8sha.faults.chaos.experiment import Experiment
 from pytest_k8sha.faults.chaos.manifests import spec_from_manifest
 from pytest_k8sha.systems.chaos_mesh import engine
-from pytest_k8sha.systems.chaos_mesh.embedded_experiments import Part
+from pytest_k8sha.systems.chaos_mesh.embedded_experiments import EmbeddedExperiment
 from pytest_k8sha.systems.chaos_mesh.manifest import MeshObject
 from tests.unit.faults.chaos.test_preflight import THREE
 from tests.unit.systems.chaos_mesh.test_manifest import PARTITION, WORKFLOW, changed
@@ -68,7 +68,8 @@ def test_an_experiment_does_not_count_for_one_whose_name_begins_its_own(
         engine, "started", lambda *_: [("NetworkChaos", {"name": "cut-more-x5k2p-w9zzt"})]
     )
     first, second = (
-        Part("NetworkChaos", PARTITION["spec"], "Workflow", name) for name in ("cut", "cut-more")
+        EmbeddedExperiment("NetworkChaos", PARTITION["spec"], "Workflow", name)
+        for name in ("cut", "cut-more")
     )
     used = engine.ChaosMesh(cluster)
     used._selected, used._created = [(first, []), (second, [])], ("Workflow", "shop", "both-1", "")

@@ -14,7 +14,7 @@ from pytest_k8sha.faults.chaos import files
 from pytest_k8sha.faults.chaos.lint.linter import Linter
 from pytest_k8sha.faults.chaos.manifests import spec_from_manifest
 from pytest_k8sha.systems.chaos_mesh import effects
-from pytest_k8sha.systems.chaos_mesh.embedded_experiments import Part
+from pytest_k8sha.systems.chaos_mesh.embedded_experiments import EmbeddedExperiment
 from pytest_k8sha.systems.chaos_mesh.manifest import MeshObject
 
 FIXED = Path(__file__).parents[4] / "fixtures" / "chaos" / "fixed"
@@ -340,7 +340,7 @@ def test_what_is_there_all_the_time() -> None:
 )
 def test_pods_that_stop_serving_are_judged_by_budgets(spec: dict[str, Any], silent: bool) -> None:
     """Pods that lose all they send are as gone as those behind a partition."""
-    assert Part("NetworkChaos", spec).silences is silent
+    assert EmbeddedExperiment("NetworkChaos", spec).silences is silent
 
 
 def test_kinds_that_select_no_pod_are_refused() -> None:

@@ -10,12 +10,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pytest_k8sha.clusters.kube.etcd import Member, Status
+from pytest_k8sha.clusters.kube.etcd import EtcdMember, Status
 from pytest_k8sha.clusters.providers.base import Listener
 from pytest_k8sha.core import durations
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.faults.probes.clients.tls_handshake import Answer, Certificate
+from pytest_k8sha.faults.probes.clients.tls_handshake import Certificate, HandshakeResult
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability.control_plane import (
     certificates,
@@ -31,7 +31,7 @@ NOW = datetime(2026, 6, 1, tzinfo=UTC)
 def three(*, learners: int = 0, count: int = 3) -> list[etcd.Look]:
     """Members that agree; the last ``learners`` only learn."""
     members = [
-        Member(
+        EtcdMember(
             f"{n + 1:x}",
             f"member-{n}",
             n >= count - learners,
@@ -126,7 +126,7 @@ def test_a_member_that_never_started() -> None:
     """A learner that never started is in the list and nowhere else."""
     found = three(count=2)
     for one in found:
-        one.members.append(Member("ff", "", True, (), ("https://p9",)))
+        one.members.append(EtcdMember("ff", "", True, (), ("https://p9",)))
     assert detection.failures(member_checks.judge_members(found)) == [
         ("etcd member ff", "member-not-started")
     ]
@@ -162,9 +162,9 @@ def test_unreadable_alarms_are_open() -> None:
     assert [one.verdict for one in member_checks.judge_space(found)] == [Verdict.PASSED] * 3
 
 
-def certificate(begins: timedelta, ends: timedelta) -> Answer:
+def certificate(begins: timedelta, ends: timedelta) -> HandshakeResult:
     listener = Listener("etcd", 1, "127.0.0.1", 2379)
-    return Answer(listener, Certificate("CN=etcd", NOW + begins, NOW + ends, 7))
+    return HandshakeResult(listener, Certificate("CN=etcd", NOW + begins, NOW + ends, 7))
 
 
 @pytest.mark.parametrize(
@@ -185,8 +185,8 @@ def test_a_program_that_does_not_answer_leaves_it_open() -> None:
     """No handshake is no pass; only a kubelet that this machine does not reach is passed over."""
     judge = Judge()
     answers = [
-        Answer(Listener("etcd", 0, "127.0.0.1", 1), problem="refused"),
-        Answer(
+        HandshakeResult(Listener("etcd", 0, "127.0.0.1", 1), problem="refused"),
+        HandshakeResult(
             Listener("kubelet", -1, "10.0.0.1", 10250, node="a"), problem="no answer within 2 s"
         ),
     ]

@@ -30,11 +30,10 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.backup.plan import EtcdPlan, Objectives
 from pytest_k8sha.faults.chaos import lock
 from pytest_k8sha.faults.probes.data_loss.loss import Loss
-from pytest_k8sha.faults.probes.data_loss.writes import Attempt
-from pytest_k8sha.faults.probes.data_loss.writes import WriteOutcome as Written
+from pytest_k8sha.faults.probes.data_loss.writes import Attempt, WriteOutcome
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.outage import Fault, Outage
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.systems.etcd import restore as drill
 from pytest_k8sha.systems.etcd import restore_checks as etcd
@@ -53,13 +52,13 @@ def course(killed: float, listens: float, serves: float, answer: float) -> list[
     for k in range(300):
         sent = k * PERIOD
         if sent < killed:
-            found.append(Sample(k, sent, sent, min(sent + answer, killed), Outcome.OK))
+            found.append(Sample(k, sent, sent, min(sent + answer, killed), RequestOutcome.OK))
         elif sent < listens:
-            found.append(Sample(k, sent, sent, sent + 0.001, Outcome.REFUSED))
+            found.append(Sample(k, sent, sent, sent + 0.001, RequestOutcome.REFUSED))
         elif serves + answer - sent > TIMEOUT:
-            found.append(Sample(k, sent, sent, sent + TIMEOUT, Outcome.TIMEOUT))
+            found.append(Sample(k, sent, sent, sent + TIMEOUT, RequestOutcome.TIMEOUT))
         else:
-            found.append(Sample(k, sent, sent, max(sent, serves) + answer, Outcome.OK))
+            found.append(Sample(k, sent, sent, max(sent, serves) + answer, RequestOutcome.OK))
     return found
 
 
@@ -263,8 +262,8 @@ class Dead:
         self.lost = True
         return self.fault
 
-    def write(self, *_: Any) -> Written:
-        return Written.OK
+    def write(self, *_: Any) -> WriteOutcome:
+        return WriteOutcome.OK
 
     def read(self) -> Any:
         raise self.broken
@@ -274,7 +273,9 @@ class Dead:
 
     def outage(self) -> Outage:
         times = [self.fault.start - 2 + k * PERIOD for k in range(1020)]
-        ends = [Outcome.OK if at < self.fault.start else Outcome.REFUSED for at in times]
+        ends = [
+            RequestOutcome.OK if at < self.fault.start else RequestOutcome.REFUSED for at in times
+        ]
         return Outage([Sample(k, at, at, at, ends[k]) for k, at in enumerate(times)], [self.fault])
 
 
@@ -395,7 +396,7 @@ def test_the_rpo_is_the_age_of_a_snapshot_that_was_given(
     now = clock.now()
     held = {} if age is None else lease("kube-system/kube-scheduler", clock.epoch() - age)
     taken = drill.ExaminedSnapshot(Path("snapshot.db"), Integrity(1), content=held)
-    writes = {n: Attempt(n, "", "", now - 3 + n, Written.OK, now - 3 + n) for n in (1, 2)}
+    writes = {n: Attempt(n, "", "", now - 3 + n, WriteOutcome.OK, now - 3 + n) for n in (1, 2)}
     lost = (
         Loss(2, ok=[1], lost=[2], attempts=writes)
         if age is None

@@ -26,7 +26,7 @@ from pytest_k8sha.systems.helm.upgrades import (
 from pytest_k8sha.systems.helm.upgrades.case import UpgradeCase
 from pytest_k8sha.systems.helm.upgrades.history import History
 from pytest_k8sha.systems.helm.upgrades.rendering import Document, Rendering, split
-from pytest_k8sha.systems.helm.upgrades.steps import Step, StepName
+from pytest_k8sha.systems.helm.upgrades.steps import ReleaseStep, StepName
 from pytest_k8sha.whatif.change.manifests import Key
 
 FAILED = [Verdict.FAILED]
@@ -46,7 +46,7 @@ def state(objects):
 def step(name, before, after):
     kind = Kind("", "v1", "", "", namespaced=True, verbs=frozenset())
     writes = [Write("PATCH", kind, Key.of(item), 200, item, item) for item in after]
-    return Step(name, Operation(writes=writes), state(before), state(after))
+    return ReleaseStep(name, Operation(writes=writes), state(before), state(after))
 
 
 def history(*steps, **fields):

@@ -6,13 +6,13 @@ import math
 
 import pytest
 
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.systems.helm.releases.objects import State
 from pytest_k8sha.systems.helm.releases.runner import Operation
 from pytest_k8sha.systems.helm.upgrades.real_pods import service_requests
 from pytest_k8sha.systems.helm.upgrades.real_pods.request_failures import Rollout
 from pytest_k8sha.systems.helm.upgrades.real_pods.timeline import PodTimes
-from pytest_k8sha.systems.helm.upgrades.steps import Step, StepName
+from pytest_k8sha.systems.helm.upgrades.steps import ReleaseStep, StepName
 from pytest_k8sha.whatif.change.manifests import Key
 
 PROBE = {"readinessProbe": {"httpGet": {"port": 8080, "path": "/ready", "scheme": "HTTP"}}}
@@ -63,14 +63,14 @@ def replacement(first, second, *, app="web", gap=0):
     ]
 
 
-def code(step_name, pods, strategy=ROLLING, outcome=Outcome.REFUSED):
+def code(step_name, pods, strategy=ROLLING, outcome=RequestOutcome.REFUSED):
     """Returns the cause code of a request that fails just after the deletion."""
     objects = {
         Key.of(obj): obj
         for obj in (SERVICE, deployment("web", strategy), deployment("db", RECREATE))
     }
     state = State(objects, frozenset(objects))
-    rollout = Rollout(Step(step_name, Operation(), state, state), Key.of(SERVICE), 80, pods)
+    rollout = Rollout(ReleaseStep(step_name, Operation(), state, state), Key.of(SERVICE), 80, pods)
     return rollout.explain(Sample(0, 20.5, 20.5, 20.6, outcome)).code
 
 
@@ -103,8 +103,8 @@ def test_a_gap_is_expected_only_of_one_replica_without_a_surge(replicas, strateg
 
 def test_errors_during_the_gap_of_a_single_database_are_listed():
     pods = [*replacement(PROBE | HOOK, PROBE | HOOK), *replacement({}, {}, app="db", gap=5)]
-    assert code(StepName.UPGRADE, pods, outcome=Outcome.ERROR) == LISTED
-    assert code(StepName.UPGRADE, pods, outcome=Outcome.REFUSED) == "requests-fail"
+    assert code(StepName.UPGRADE, pods, outcome=RequestOutcome.ERROR) == LISTED
+    assert code(StepName.UPGRADE, pods, outcome=RequestOutcome.REFUSED) == "requests-fail"
 
 
 def test_the_path_comes_only_from_a_probe_on_the_same_port():

@@ -45,7 +45,7 @@ LIFTED = "a deleted policy is lifted"
 
 
 @dataclass(frozen=True)
-class Step:
+class TimedChange:
     """One change. ``seconds`` is an upper bound for the time that it took; with a ``problem``, it did not happen."""
 
     name: str
@@ -80,7 +80,7 @@ def _is_from_network(error: str) -> bool:
 
 def await_answers(
     name: str, look: Callable[[], Answers], *, denied: bool, start: float, timeout: float
-) -> Step:
+) -> TimedChange:
     """Waits until every pod answers on both ports or, if ``denied``, only on the allowed one. Two rounds in a row must
     show a denial, because one request can be lost. Raises `Inconclusive` if the last round proves nothing."""
     first_denial_at: float | None = None
@@ -97,7 +97,9 @@ def await_answers(
 
         pending = sorted(node for node, ports in answers.items() if ports != (not denied, True))
         if not pending and (first_denial_at is not None or not denied):
-            return Step(name, clock.now() - start if first_denial_at is None else first_denial_at)
+            return TimedChange(
+                name, clock.now() - start if first_denial_at is None else first_denial_at
+            )
 
         first_denial_at = None if pending else sent
         if pending and sent > timeout:
@@ -113,7 +115,9 @@ def await_answers(
         )
 
     symptom = "still answer on a port that it denies" if denied else "do not answer"
-    return Step(name, sent, f"after {sent:.0f} s, the new pods on {', '.join(pending)} {symptom}")
+    return TimedChange(
+        name, sent, f"after {sent:.0f} s, the new pods on {', '.join(pending)} {symptom}"
+    )
 
 
 @dataclass(frozen=True)
@@ -125,7 +129,7 @@ class NetworkChanges:
     nodes: Sequence[str]
     client: Agent
 
-    def measure(self, timeout: float) -> list[Step]:
+    def measure(self, timeout: float) -> list[TimedChange]:
         """Returns the steps up to the first that did not happen within ``timeout`` seconds. Raises `Inconclusive` for
         a cause other than the network."""
         labels = {LABEL: nonce("new")}
@@ -138,7 +142,7 @@ class NetworkChanges:
                     self.cluster, pods, what=ADDRESSES, timeout=timeout, growth=1.0, interval=0.5
                 )
             except WaitTimeout:
-                return [Step(ADDRESSES, timeout, self._not_started(pods, timeout))]
+                return [TimedChange(ADDRESSES, timeout, self._not_started(pods, timeout))]
 
             probe = partial(self._probe, pods)
             steps = [await_answers(ADDRESSES, probe, denied=False, start=start, timeout=timeout)]

@@ -16,7 +16,10 @@ from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.network.addresses import join_host_port
 from pytest_k8sha.rules.tenancy.network.probing import probe_pods
 from pytest_k8sha.rules.tenancy.network.probing.agnhost import REFUSED
-from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import Outcome, ProbeResult
+from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
+    ConnectionOutcome,
+    ProbeResult,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -68,18 +71,21 @@ def handshake(
     try:
         result = execute(client, pod, namespace, command, container=container)
     except RequestError as error:
-        return ProbeResult(Outcome.UNSEEN, str(error))
+        return ProbeResult(ConnectionOutcome.UNSEEN, str(error))
 
     message = result.stderr.strip()
     if result.code == 0:
-        return ProbeResult(Outcome.OPEN)
+        return ProbeResult(ConnectionOutcome.OPEN)
     # `agnhost connect` prints TIMEOUT, REFUSED, or "OTHER: " followed by the error.
     if message == "REFUSED" or (
         message.startswith("OTHER: dial") and any(text in message for text in REFUSED)
     ):
-        return ProbeResult(Outcome.REFUSED, message)
+        return ProbeResult(ConnectionOutcome.REFUSED, message)
 
-    return ProbeResult(Outcome.BLOCKED if message == "TIMEOUT" else Outcome.UNSEEN, message[-300:])
+    return ProbeResult(
+        ConnectionOutcome.BLOCKED if message == "TIMEOUT" else ConnectionOutcome.UNSEEN,
+        message[-300:],
+    )
 
 
 def are_allowed(tenant: Tenant) -> bool:

@@ -48,7 +48,7 @@ class Expected(StrEnum):
     UNDEFINED = "not defined"
 
 
-class Outcome(StrEnum):
+class ConnectionOutcome(StrEnum):
     """The observed result. Only ``BLOCKED`` counts as blocked; an error, a DNS failure or missing data does not."""
 
     OPEN = "open"
@@ -66,11 +66,11 @@ class Outcome(StrEnum):
     @property
     def through(self) -> bool:
         """Whether the packets arrived."""
-        return self in {Outcome.OPEN, Outcome.REACHED}
+        return self in {ConnectionOutcome.OPEN, ConnectionOutcome.REACHED}
 
     @property
     def known(self) -> bool:
-        return self not in {Outcome.NO_NAME, Outcome.UNSEEN}
+        return self not in {ConnectionOutcome.NO_NAME, ConnectionOutcome.UNSEEN}
 
 
 class Ask(StrEnum):
@@ -128,7 +128,7 @@ class Cell:
 class ProbeResult:
     """One observation. ``latency`` is the response time in seconds; ``source_ip`` the client IP that the server saw."""
 
-    outcome: Outcome
+    outcome: ConnectionOutcome
     detail: str = ""
     latency: float | None = None
     source_ip: str = ""
@@ -293,7 +293,7 @@ class Table:
         self.seen = {**self.seen, **observations}
 
     def result_of(self, cell: Cell) -> ProbeResult:
-        return self.seen.get(cell, ProbeResult(Outcome.UNSEEN))
+        return self.seen.get(cell, ProbeResult(ConnectionOutcome.UNSEEN))
 
     def agrees(self, cell: Cell) -> bool | None:
         """Returns whether the network behaved as expected. None if there is no expectation, observation or proof: a
@@ -302,7 +302,7 @@ class Table:
         observation = self.result_of(cell)
         if promise is Expected.UNDEFINED or not observation.outcome.known:
             return None
-        if observation.outcome is Outcome.REFUSED and not self.rejects:
+        if observation.outcome is ConnectionOutcome.REFUSED and not self.rejects:
             return None
         if promise is Expected.OPEN:
             return observation.outcome.through
@@ -405,7 +405,9 @@ def holds(table: Table, cell: Cell, expected: Expected) -> bool | None:
     if outcome.through:
         return expected is Expected.OPEN
 
-    silent = outcome is Outcome.BLOCKED or (outcome is Outcome.REFUSED and table.rejects)
+    silent = outcome is ConnectionOutcome.BLOCKED or (
+        outcome is ConnectionOutcome.REFUSED and table.rejects
+    )
     if silent and table.works(cell):
         return expected is Expected.BLOCKED
     return None

@@ -29,7 +29,7 @@ from pytest_k8sha.rules.tenancy.network.probing.agnhost import (
 from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
     Ask,
     Cell,
-    Outcome,
+    ConnectionOutcome,
     ProbeResult,
     Route,
 )
@@ -104,7 +104,10 @@ class ConnectivityProber:
         unanswered = []
         targets = set()
         for cell, result in observations.items():
-            if cell.ask is Ask.ECHO and result.outcome in {Outcome.BLOCKED, Outcome.REACHED}:
+            if cell.ask is Ask.ECHO and result.outcome in {
+                ConnectionOutcome.BLOCKED,
+                ConnectionOutcome.REACHED,
+            }:
                 unanswered.append(cell)
                 targets |= {str(end) for end, _ in cell.ends}
 
@@ -115,10 +118,12 @@ class ConnectivityProber:
             if nonces[cell] in arrived:
                 pod, client_ip = arrived[nonces[cell]]
                 detail = f"no answer with the nonce came back, but {pod} logged it"
-                observations[cell] = ProbeResult(Outcome.REACHED, detail, None, client_ip, pod)
+                observations[cell] = ProbeResult(
+                    ConnectionOutcome.REACHED, detail, None, client_ip, pod
+                )
             elif errors:
                 detail = f"no answer, and the server's log cannot be read: {errors[0]}"
-                observations[cell] = ProbeResult(Outcome.UNSEEN, detail)
+                observations[cell] = ProbeResult(ConnectionOutcome.UNSEEN, detail)
 
     def logs(
         self, servers: Sequence[Server], since: float
@@ -154,8 +159,10 @@ def _mark_unresolved_names(observations: dict[Cell, ProbeResult]) -> None:
 
     for cell, result in observations.items():
         needs_dns = cell.route is Route.SERVICE_NAME
-        if needs_dns and cell.source in without_dns and result.outcome is Outcome.BLOCKED:
-            observations[cell] = ProbeResult(Outcome.NO_NAME, "timed out, and so did the DNS probe")
+        if needs_dns and cell.source in without_dns and result.outcome is ConnectionOutcome.BLOCKED:
+            observations[cell] = ProbeResult(
+                ConnectionOutcome.NO_NAME, "timed out, and so did the DNS probe"
+            )
 
 
 def question(cell: Cell, nonce: str) -> str:
@@ -177,38 +184,44 @@ def dns_question(nonce: str, zone: str = "svc.cluster.local") -> bytes:
 def classify(cell: Cell, lane: Lane, nonce: str) -> ProbeResult:
     """Classifies the agent's response. A timeout counts as blocked unless a server's log shows otherwise."""
     if lane.problem:
-        return ProbeResult(Outcome.UNSEEN, lane.problem[:300])
+        return ProbeResult(ConnectionOutcome.UNSEEN, lane.problem[:300])
     if lane.answered is None:
-        return ProbeResult(Outcome.BLOCKED, "no answer in time")
+        return ProbeResult(ConnectionOutcome.BLOCKED, "no answer in time")
     if lane.status != 200:
         text = lane.body.strip()[:300]
-        outcome = Outcome.NO_NAME if "lookup " in text or "no such host" in text else Outcome.UNSEEN
+        outcome = (
+            ConnectionOutcome.NO_NAME
+            if "lookup " in text or "no such host" in text
+            else ConnectionOutcome.UNSEEN
+        )
         return ProbeResult(outcome, f"the agent answered {lane.status}: {text}")
 
     try:
         responses, errors = dialled(lane.body)
     except ValueError:
         return ProbeResult(
-            Outcome.UNSEEN, f"the agent's answer cannot be read: {lane.body[:200]!r}"
+            ConnectionOutcome.UNSEEN, f"the agent's answer cannot be read: {lane.body[:200]!r}"
         )
 
     if responses:
         if nonce in responses[0] or cell.ask in ANY_ANSWER:
-            return ProbeResult(Outcome.OPEN, "", lane.latency)
+            return ProbeResult(ConnectionOutcome.OPEN, "", lane.latency)
         return ProbeResult(
-            Outcome.REACHED,
+            ConnectionOutcome.REACHED,
             f"an answer came, without the nonce: {responses[0][:100]!r}",
             lane.latency,
         )
 
     text = errors[0] if errors else "an empty answer"
     if any(phrase in text for phrase in SILENT):
-        return ProbeResult(Outcome.BLOCKED, text[-200:])
+        return ProbeResult(ConnectionOutcome.BLOCKED, text[-200:])
     if any(phrase in text for phrase in REFUSED):
-        return ProbeResult(Outcome.REFUSED, text[-200:])
+        return ProbeResult(ConnectionOutcome.REFUSED, text[-200:])
     if any(phrase in text for phrase in _ANSWERED) and cell.protocol == TCP:
         return ProbeResult(
-            Outcome.OPEN if cell.ask in ANY_ANSWER else Outcome.REACHED, text[-200:], lane.latency
+            ConnectionOutcome.OPEN if cell.ask in ANY_ANSWER else ConnectionOutcome.REACHED,
+            text[-200:],
+            lane.latency,
         )
 
-    return ProbeResult(Outcome.UNSEEN, text[-300:])
+    return ProbeResult(ConnectionOutcome.UNSEEN, text[-300:])

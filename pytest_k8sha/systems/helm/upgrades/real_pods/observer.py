@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.systems.helm.releases.runner import ReleaseRunner
     from pytest_k8sha.systems.helm.upgrades.history import History
     from pytest_k8sha.systems.helm.upgrades.real_pods.service_requests import Request
-    from pytest_k8sha.systems.helm.upgrades.steps import Step
+    from pytest_k8sha.systems.helm.upgrades.steps import ReleaseStep
     from pytest_k8sha.whatif.change.manifests import Key
 
 
@@ -34,7 +34,7 @@ class Observer:
         self._data = DataTracker(runner.cluster, runner.namespace, folder)
         self._answered: dict[Key, Request] = {}
 
-    def observe(self, run_step: Callable[[], Step]) -> Step:
+    def observe(self, run_step: Callable[[], ReleaseStep]) -> ReleaseStep:
         """Runs a step. Adds an observation to the history if the pods are ready before and after it."""
         ignored = {StepName.TEST, StepName.REFUSED_UPGRADE}
         earlier = [step for step in self._history.steps if step.name not in ignored]
@@ -75,5 +75,5 @@ class Observer:
         wait_at_most(have_ended, goal=goal, timeout=self._runner.timeout, interval=0.5, growth=1.0)
 
 
-def _is_ready(step: Step) -> bool:
+def _is_ready(step: ReleaseStep) -> bool:
     return step.succeeded and not step.not_ready

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.systems.helm.releases.runner import ReleaseRunner
     from pytest_k8sha.systems.helm.upgrades.history import History
-    from pytest_k8sha.systems.helm.upgrades.steps import Step
+    from pytest_k8sha.systems.helm.upgrades.steps import ReleaseStep
 
 REACTION = 30.0
 """Seconds for a ready operator to act. It first waits for the lease of its predecessor, usually for 15 seconds."""
@@ -54,7 +54,7 @@ class ManagedWorkloads:
         if self._resources:
             self._before = self._await_reaction() if self._is_first_step else self._read()
 
-    def await_changes(self, step: Step) -> Managed | None:
+    def await_changes(self, step: ReleaseStep) -> Managed | None:
         if not self._before:
             may_be_operator = self._defines_kinds and step.after.workloads()
             return Managed() if may_be_operator else None

@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.rollouts import max_unavailable, uses_recreate
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.systems.helm.releases.objects import pods_of
 from pytest_k8sha.systems.helm.upgrades.real_pods.observations import Reason
 from pytest_k8sha.systems.helm.upgrades.real_pods.service_requests import container_behind
-from pytest_k8sha.systems.helm.upgrades.steps import Step, StepName
+from pytest_k8sha.systems.helm.upgrades.steps import ReleaseStep, StepName
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -69,7 +69,7 @@ _OLD_STRATEGY = Reason("the old version stops all pods at once")
 class Rollout:
     """The pods behind one port of a Service during one step."""
 
-    def __init__(self, step: Step, service: Key, port: int, pods: list[PodTimes]) -> None:
+    def __init__(self, step: ReleaseStep, service: Key, port: int, pods: list[PodTimes]) -> None:
         self._step = step
         self._is_upgrade = step.name is StepName.UPGRADE
         self._services = step.before.objects[service], step.after.objects[service]
@@ -102,7 +102,7 @@ class Rollout:
         # A program whose database is away answers with an error, or stops being ready.
         in_other_gap = any(first <= end and start <= last for first, last in self._other_gaps)
         if in_other_gap and (
-            sample.outcome is Outcome.ERROR or (had_no_pod and not self._stops_all())
+            sample.outcome is RequestOutcome.ERROR or (had_no_pod and not self._stops_all())
         ):
             return _DEPENDENCY
 

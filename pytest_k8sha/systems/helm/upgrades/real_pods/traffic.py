@@ -13,7 +13,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError, NotEvaluated
 from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.faults.probes.availability import SETTLE, Probe, availability
-from pytest_k8sha.faults.probes.sample import Outcome, Sample, completed
+from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample, completed
 from pytest_k8sha.faults.service_tests.service_route import ServiceRoute
 from pytest_k8sha.faults.service_tests.traffic import PROPAGATION, RECOVERY
 from pytest_k8sha.systems.helm.upgrades.real_pods import request_failures, service_requests
@@ -23,7 +23,7 @@ from pytest_k8sha.systems.helm.upgrades.real_pods.timeline import Timeline
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.systems.helm.releases.runner import ReleaseRunner
-    from pytest_k8sha.systems.helm.upgrades.steps import Step
+    from pytest_k8sha.systems.helm.upgrades.steps import ReleaseStep
     from pytest_k8sha.whatif.change.manifests import Key
 
 RATE = 20
@@ -87,7 +87,7 @@ class ReleaseTraffic:
             self._stack.enter_context(self._timeline.recording())
         self._began = clock.now()
 
-    def finish(self, step: Step) -> list[Requests]:
+    def finish(self, step: ReleaseStep) -> list[Requests]:
         """Waits until each Service answers again, and returns the counts."""
         for sender in list(self._senders):
             change = _incompatible_change(sender, step)
@@ -154,10 +154,12 @@ class ReleaseTraffic:
         )
         return silent
 
-    def _count(self, sender: _Sender, step: Step, ended: float, *, is_silent: bool) -> Requests:
+    def _count(
+        self, sender: _Sender, step: ReleaseStep, ended: float, *, is_silent: bool
+    ) -> Requests:
         outage = sender.probe.outage()
         samples = [sample for sample in outage.samples if self._began <= sample.sent <= ended]
-        sent = [sample for sample in samples if sample.outcome is not Outcome.MISSED]
+        sent = [sample for sample in samples if sample.outcome is not RequestOutcome.MISSED]
         failed = [sample for sample in sent if not sample.ok]
 
         unit = "connections" if sender.request.scheme == "tcp" else "requests"
@@ -182,7 +184,7 @@ class ReleaseTraffic:
         return result
 
 
-def _incompatible_change(sender: _Sender, step: Step) -> str:
+def _incompatible_change(sender: _Sender, step: ReleaseStep) -> str:
     """Returns why the request does not fit the Service after the step; empty if it does."""
     port = sender.request.port
     service = step.after.objects.get(sender.service)
@@ -197,7 +199,7 @@ def _incompatible_change(sender: _Sender, step: Step) -> str:
     return ""
 
 
-def _changes_policies(step: Step) -> bool:
+def _changes_policies(step: ReleaseStep) -> bool:
     before = [policy["spec"] for policy in step.before.all("NetworkPolicy").values()]
     after = [policy["spec"] for policy in step.after.all("NetworkPolicy").values()]
     return before != after

@@ -16,9 +16,9 @@ from pytest_k8sha.rules.tenancy.network.probing import dial as network_dial
 from pytest_k8sha.rules.tenancy.network.probing.agnhost import Agent, Lane, Line, dial
 from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
     Ask,
+    ConnectionOutcome,
     Expected,
     Listener,
-    Outcome,
     cells,
 )
 from pytest_k8sha.rules.tenancy.network.probing.probe_pods import ProbePods, serve_sctp
@@ -48,21 +48,27 @@ def _answer(**parts: list[str]) -> Lane:
 @pytest.mark.parametrize(
     ("lane", "outcome"),
     [
-        (_answer(responses=[NONCE]), Outcome.OPEN),
-        (_answer(responses=["another nonce"]), Outcome.REACHED),
-        (Lane("/dial"), Outcome.BLOCKED),
-        (Lane("/dial", problem="the control connection broke"), Outcome.UNSEEN),
-        (_answer(errors=["Get: dial tcp 10.0.0.1:80: i/o timeout"]), Outcome.BLOCKED),
-        (_answer(errors=["dial tcp 10.0.0.1:80: connect: connection refused"]), Outcome.REFUSED),
-        (_answer(errors=["read tcp: connection reset by peer"]), Outcome.REACHED),
-        (_answer(errors=["something else"]), Outcome.UNSEEN),
-        (_answer(), Outcome.UNSEEN),
-        (_lane("lookup web on 10.96.0.10:53: no such host", "400 Bad Request"), Outcome.NO_NAME),
-        (_lane("request parameter not specified", "400 Bad Request"), Outcome.UNSEEN),
-        (_lane("not JSON"), Outcome.UNSEEN),
+        (_answer(responses=[NONCE]), ConnectionOutcome.OPEN),
+        (_answer(responses=["another nonce"]), ConnectionOutcome.REACHED),
+        (Lane("/dial"), ConnectionOutcome.BLOCKED),
+        (Lane("/dial", problem="the control connection broke"), ConnectionOutcome.UNSEEN),
+        (_answer(errors=["Get: dial tcp 10.0.0.1:80: i/o timeout"]), ConnectionOutcome.BLOCKED),
+        (
+            _answer(errors=["dial tcp 10.0.0.1:80: connect: connection refused"]),
+            ConnectionOutcome.REFUSED,
+        ),
+        (_answer(errors=["read tcp: connection reset by peer"]), ConnectionOutcome.REACHED),
+        (_answer(errors=["something else"]), ConnectionOutcome.UNSEEN),
+        (_answer(), ConnectionOutcome.UNSEEN),
+        (
+            _lane("lookup web on 10.96.0.10:53: no such host", "400 Bad Request"),
+            ConnectionOutcome.NO_NAME,
+        ),
+        (_lane("request parameter not specified", "400 Bad Request"), ConnectionOutcome.UNSEEN),
+        (_lane("not JSON"), ConnectionOutcome.UNSEEN),
     ],
 )
-def test_outcomes(lane: Lane, outcome: Outcome) -> None:
+def test_outcomes(lane: Lane, outcome: ConnectionOutcome) -> None:
     """An error of the probe is no observation, a name that is not found no block, an answer from a stranger no echo."""
     assert network_dial.classify(CELL, lane, NONCE).outcome is outcome
 
@@ -89,12 +95,13 @@ def test_sctp_is_sorted_like_the_others() -> None:
     """In the words of the agent; a kernel without the protocol has shown nothing of the network."""
     assert "protocol=sctp" in network_dial.question(SCTP_CELL, NONCE)
     assert (
-        network_dial.classify(SCTP_CELL, _answer(responses=[NONCE]), NONCE).outcome is Outcome.OPEN
+        network_dial.classify(SCTP_CELL, _answer(responses=[NONCE]), NONCE).outcome
+        is ConnectionOutcome.OPEN
     )
     refused = _answer(errors=["sctp dial failed. err:connection refused"])
-    assert network_dial.classify(SCTP_CELL, refused, NONCE).outcome is Outcome.REFUSED
+    assert network_dial.classify(SCTP_CELL, refused, NONCE).outcome is ConnectionOutcome.REFUSED
     lacking = _answer(errors=["sctp dial failed. err:protocol not supported"])
-    assert network_dial.classify(SCTP_CELL, lacking, NONCE).outcome is Outcome.UNSEEN
+    assert network_dial.classify(SCTP_CELL, lacking, NONCE).outcome is ConnectionOutcome.UNSEEN
 
 
 def test_an_agent_that_does_not_listen_yet_says_nothing_of_sctp(
@@ -124,13 +131,16 @@ def test_any_answer_proves_a_connection_where_nothing_can_echo() -> None:
         network_dial.classify(
             HTTP_CELL, _answer(responses=["Client sent an HTTP request"]), NONCE
         ).outcome
-        is Outcome.OPEN
+        is ConnectionOutcome.OPEN
     )
     assert (
         network_dial.classify(HTTP_CELL, _answer(errors=["malformed HTTP response"]), NONCE).outcome
-        is Outcome.OPEN
+        is ConnectionOutcome.OPEN
     )
-    assert network_dial.classify(UDP_CELL, _answer(errors=["EOF"]), NONCE).outcome is Outcome.UNSEEN
+    assert (
+        network_dial.classify(UDP_CELL, _answer(errors=["EOF"]), NONCE).outcome
+        is ConnectionOutcome.UNSEEN
+    )
 
 
 def test_the_servers_log_is_read() -> None:

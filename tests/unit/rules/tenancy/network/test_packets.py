@@ -14,8 +14,8 @@ from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Namespace, Pod
 from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
     Cell,
+    ConnectionOutcome,
     Listener,
-    Outcome,
     ProbeResult,
     Table,
     cells,
@@ -72,7 +72,10 @@ def surveyed(
 
     def measured(through: Callable[[Cell], bool]) -> dict[Cell, ProbeResult]:
         return {
-            cell: ProbeResult(Outcome.OPEN if through(cell) else Outcome.BLOCKED) for cell in matrix
+            cell: ProbeResult(
+                ConnectionOutcome.OPEN if through(cell) else ConnectionOutcome.BLOCKED
+            )
+            for cell in matrix
         }
 
     control = Table(Rules([], rules.admin).promises(matrix, []), measured(lifted))
@@ -204,7 +207,7 @@ def test_a_probe_in_an_existing_tenant_names_the_policy_that_may_allow_it() -> N
     """TEN-NET-016 does not blame the network plugin first."""
     control: Any = SimpleNamespace(tenant=Tenant(None, "globex", ("globex",), {}))  # type: ignore[arg-type]
     target = probed_connections.Target("globex/db", PROBES["globex"][0], 5432, control)
-    judge, result = Judge(), ProbeResult(Outcome.OPEN)
+    judge, result = Judge(), ProbeResult(ConnectionOutcome.OPEN)
     probed_connections._judge_connection(
         judge, rules_of(*isolated(), *CILIUM), PROBES["acme"][0], target, (result, result)
     )

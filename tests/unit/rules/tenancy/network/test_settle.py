@@ -13,9 +13,9 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.rules.tenancy.network.probing.agnhost import Lane
 from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
     Ask,
+    ConnectionOutcome,
     Expected,
     Listener,
-    Outcome,
     ProbeResult,
     Promise,
     cells,
@@ -38,7 +38,7 @@ DOOR = cells([OTHER], [Listener(WEB, (("TCP", 10250),), ask=Ask.HTTP)])[0]
 class Script:
     """Eyes that see one outcome after the other, and the last one for ever. Each look takes so many ``seconds``."""
 
-    def __init__(self, *outcomes: Outcome, seconds: float = 0.0) -> None:
+    def __init__(self, *outcomes: ConnectionOutcome, seconds: float = 0.0) -> None:
         self.outcomes, self.seconds = list(outcomes), seconds
         self.timeouts: list[float] = []
 
@@ -49,26 +49,35 @@ class Script:
         return dict.fromkeys(ways, ProbeResult(now))
 
 
-def _eyes(*outcomes: Outcome) -> ConnectivityProber:
+def _eyes(*outcomes: ConnectionOutcome) -> ConnectivityProber:
     return cast("ConnectivityProber", Script(*outcomes))
 
 
 @pytest.mark.parametrize(
-    "first", [Outcome.REFUSED, Outcome.NO_NAME, Outcome.BLOCKED, Outcome.UNSEEN]
+    "first",
+    [
+        ConnectionOutcome.REFUSED,
+        ConnectionOutcome.NO_NAME,
+        ConnectionOutcome.BLOCKED,
+        ConnectionOutcome.UNSEEN,
+    ],
 )
-def test_the_control_waits_for_a_way_that_does_not_work_yet(first: Outcome) -> None:
+def test_the_control_waits_for_a_way_that_does_not_work_yet(first: ConnectionOutcome) -> None:
     """A server that does not listen yet refuses; taken for a control, that would prove no block later."""
     found = settle(
-        _eyes(first, Outcome.OPEN), {WAY: Promise(Expected.OPEN, ())}, agreeing=1, timeout=60
+        _eyes(first, ConnectionOutcome.OPEN),
+        {WAY: Promise(Expected.OPEN, ())},
+        agreeing=1,
+        timeout=60,
     )
-    assert (found.rounds, found.table.seen[WAY].outcome) == (2, Outcome.OPEN)
+    assert (found.rounds, found.table.seen[WAY].outcome) == (2, ConnectionOutcome.OPEN)
 
 
 def test_the_control_does_not_wait_for_what_does_not_count() -> None:
     """Nothing need answer at a kubelet's port."""
     promises = {DOOR: Promise(Expected.OPEN, ())}
     found = settle(
-        _eyes(Outcome.REFUSED),
+        _eyes(ConnectionOutcome.REFUSED),
         promises,
         agreeing=1,
         timeout=60,
@@ -79,24 +88,29 @@ def test_the_control_does_not_wait_for_what_does_not_count() -> None:
 
 def test_the_control_ends_at_its_deadline() -> None:
     """A way that never works is told as it is, and nothing is made of it."""
-    found = settle(_eyes(Outcome.REFUSED), {WAY: Promise(Expected.OPEN, ())}, agreeing=1, timeout=0)
+    found = settle(
+        _eyes(ConnectionOutcome.REFUSED), {WAY: Promise(Expected.OPEN, ())}, agreeing=1, timeout=0
+    )
     assert found.hi is None
     assert found.table.closed == [WAY]
 
 
 def test_policies_in_force_may_close_a_name_server() -> None:
     """With a control at hand, a name that is not resolved is what the policies make of it, and is not waited for."""
-    lifted = {WAY: ProbeResult(Outcome.OPEN)}
+    lifted = {WAY: ProbeResult(ConnectionOutcome.OPEN)}
     found = settle(
-        _eyes(Outcome.NO_NAME), {WAY: Promise(Expected.OPEN, ())}, lifted=lifted, timeout=60
+        _eyes(ConnectionOutcome.NO_NAME),
+        {WAY: Promise(Expected.OPEN, ())},
+        lifted=lifted,
+        timeout=60,
     )
     assert (found.rounds, found.stable) == (2, True)
 
 
 def test_a_look_that_shows_all_kept_is_given_another_one(fake_clock: None) -> None:
     """A busy machine takes so long for each look that the time is over when the first good one comes."""
-    eyes = Script(Outcome.OPEN, Outcome.BLOCKED, seconds=25)
-    lifted = {WAY: ProbeResult(Outcome.OPEN)}
+    eyes = Script(ConnectionOutcome.OPEN, ConnectionOutcome.BLOCKED, seconds=25)
+    lifted = {WAY: ProbeResult(ConnectionOutcome.OPEN)}
     found = settle(
         cast("ConnectivityProber", eyes),
         {WAY: Promise(Expected.BLOCKED, ())},
@@ -108,7 +122,7 @@ def test_a_look_that_shows_all_kept_is_given_another_one(fake_clock: None) -> No
 
 def test_the_probe_timeout_grows_and_never_shrinks() -> None:
     """A pod that is known to answer late is waited for as long at the next look, and is no measure for the others."""
-    eyes = Script(Outcome.BLOCKED, Outcome.BLOCKED, Outcome.OPEN)
+    eyes = Script(ConnectionOutcome.BLOCKED, ConnectionOutcome.BLOCKED, ConnectionOutcome.OPEN)
     settle(
         cast("ConnectivityProber", eyes),
         {WAY: Promise(Expected.OPEN, ())},
@@ -121,8 +135,8 @@ def test_the_probe_timeout_grows_and_never_shrinks() -> None:
     assert (
         probe_timeout_after(
             {
-                WAY: ProbeResult(Outcome.OPEN, latency=0.5),
-                slow: ProbeResult(Outcome.OPEN, latency=3.0),
+                WAY: ProbeResult(ConnectionOutcome.OPEN, latency=0.5),
+                slow: ProbeResult(ConnectionOutcome.OPEN, latency=3.0),
             }
         )
         == 1.5

@@ -10,9 +10,9 @@ from pytest_k8sha.rules.tenancy.network.endpoints import Address, Pod, Service, 
 from pytest_k8sha.rules.tenancy.network.evaluate import Evaluator
 from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
     EVERY_ROUTE,
+    ConnectionOutcome,
     Expected,
     Listener,
-    Outcome,
     ProbeResult,
     Route,
     Table,
@@ -85,7 +85,9 @@ def test_the_network_plugin_decides_whether_an_isolated_pod_reaches_its_node() -
     assert expect([], [], cell, NODES).expected is Expected.OPEN
 
 
-def _table(outcome: Outcome, lifted: Outcome | None, *policies: object) -> Table:
+def _table(
+    outcome: ConnectionOutcome, lifted: ConnectionOutcome | None, *policies: object
+) -> Table:
     cell = cells([OTHER], [Listener(WEB, (("TCP", 8080),))])[0]
     promise = expect(list(policies), [], cell, NODES)  # type: ignore[arg-type]
     return Table(
@@ -96,13 +98,13 @@ def _table(outcome: Outcome, lifted: Outcome | None, *policies: object) -> Table
 def test_what_may_be_concluded() -> None:
     """Silence is a block only where the way works with the policies lifted; errors and missing names prove nothing."""
     cases = [
-        (Outcome.OPEN, Outcome.OPEN, True, False),
-        (Outcome.REACHED, Outcome.OPEN, True, False),
-        (Outcome.BLOCKED, Outcome.OPEN, False, True),
-        (Outcome.REFUSED, Outcome.OPEN, None, None),
-        (Outcome.BLOCKED, Outcome.BLOCKED, False, None),
-        (Outcome.NO_NAME, Outcome.OPEN, None, None),
-        (Outcome.UNSEEN, Outcome.OPEN, None, None),
+        (ConnectionOutcome.OPEN, ConnectionOutcome.OPEN, True, False),
+        (ConnectionOutcome.REACHED, ConnectionOutcome.OPEN, True, False),
+        (ConnectionOutcome.BLOCKED, ConnectionOutcome.OPEN, False, True),
+        (ConnectionOutcome.REFUSED, ConnectionOutcome.OPEN, None, None),
+        (ConnectionOutcome.BLOCKED, ConnectionOutcome.BLOCKED, False, None),
+        (ConnectionOutcome.NO_NAME, ConnectionOutcome.OPEN, None, None),
+        (ConnectionOutcome.UNSEEN, ConnectionOutcome.OPEN, None, None),
     ]
     for seen, lifted, when_open, when_blocked in cases:
         opened, closed = _table(seen, lifted), _table(seen, lifted, DENY)
@@ -112,7 +114,7 @@ def test_what_may_be_concluded() -> None:
 
 def test_rows_are_plain() -> None:
     """One flat row a cell, for the record."""
-    row = _table(Outcome.OPEN, Outcome.OPEN, DENY).rows()[0]
+    row = _table(ConnectionOutcome.OPEN, ConnectionOutcome.OPEN, DENY).rows()[0]
     assert row["agrees"] == "no"
     assert row["expected"] == "blocked"
     assert row["observed"] == "open"
@@ -127,9 +129,9 @@ def test_whose_names_resolve_is_reported() -> None:
     ways = cells([OTHER, CACHE], listeners, routes=[Route.SERVICE_NAME])
     promises = {c: expect([], [], c, NODES) for c in ways}
     for outcome, resolves in (
-        (Outcome.NO_NAME, "no"),
-        (Outcome.BLOCKED, "yes"),
-        (Outcome.UNSEEN, "not observed"),
+        (ConnectionOutcome.NO_NAME, "no"),
+        (ConnectionOutcome.BLOCKED, "yes"),
+        (ConnectionOutcome.UNSEEN, "not observed"),
     ):
         table = Table(promises, {c: ProbeResult(outcome) for c in ways})
         rows = names_of_others(table, lambda pod: pod.namespace.name)
@@ -149,11 +151,16 @@ def test_the_node_that_does_not_enforce_is_named() -> None:
     promises = {c: expect([deny], [], c, NODES) for c in ways}
     # Ingress is owed by the node of the target: n1 lets everything in, n2 nothing.
     seen = {
-        c: ProbeResult(Outcome.OPEN if c.target.node == "n1" else Outcome.BLOCKED) for c in ways
+        c: ProbeResult(
+            ConnectionOutcome.OPEN if c.target.node == "n1" else ConnectionOutcome.BLOCKED
+        )
+        for c in ways
     }
-    table = Table(promises, seen, {c: ProbeResult(Outcome.OPEN) for c in ways})
+    table = Table(promises, seen, {c: ProbeResult(ConnectionOutcome.OPEN) for c in ways})
     assert suspects(table) == ["n1"]
-    assert suspects(Table(promises, {c: ProbeResult(Outcome.BLOCKED) for c in ways})) == []
+    assert (
+        suspects(Table(promises, {c: ProbeResult(ConnectionOutcome.BLOCKED) for c in ways})) == []
+    )
 
 
 def test_a_neighbours_node_is_no_excuse() -> None:
@@ -167,9 +174,12 @@ def test_a_neighbours_node_is_no_excuse() -> None:
     promises = {c: expect(both, [], c, NODES) for c in ways}
     # n1 drops nothing: what n2 owes as well stays closed all the same.
     seen = {
-        c: ProbeResult(Outcome.BLOCKED if c.target.name == "far" else Outcome.OPEN) for c in ways
+        c: ProbeResult(
+            ConnectionOutcome.BLOCKED if c.target.name == "far" else ConnectionOutcome.OPEN
+        )
+        for c in ways
     }
-    table = Table(promises, seen, {c: ProbeResult(Outcome.OPEN) for c in ways})
+    table = Table(promises, seen, {c: ProbeResult(ConnectionOutcome.OPEN) for c in ways})
     assert len(table.differences) == 2
     assert suspects(table) == ["n1"]
 

@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
+    ConnectionOutcome,
     Expected,
     Listener,
-    Outcome,
     ProbeResult,
     Table,
     cells,
@@ -27,7 +27,10 @@ ALLOW = policy(name="allow", podSelector={}, ingress=[{"from": [{"podSelector": 
 
 
 def table(rules: Rules, *, works: bool = True) -> Table:
-    lifted = {cell: ProbeResult(Outcome.OPEN if works else Outcome.BLOCKED) for cell in WAYS}
+    lifted = {
+        cell: ProbeResult(ConnectionOutcome.OPEN if works else ConnectionOutcome.BLOCKED)
+        for cell in WAYS
+    }
     return Table(rules.promises(WAYS, NODES), {}, lifted)
 
 
