@@ -22,3 +22,6 @@ def __getattr__(name: str) -> object:
     if name != "SYSTEM_NAMESPACES":
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     return import_module("pytest_k8sha.rules.workloads.namespaces").addon_namespaces()
+
+
+HARD_TAINT_EFFECTS = frozenset({"NoSchedule", "NoExecute"})

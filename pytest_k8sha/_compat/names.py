@@ -36,7 +36,10 @@ NAMES = {
     },
     "rules.check_index": {"bundled_test": "_compat.bundled_test:bundled_test"},
     "rules.lint.declarations": {"set_rule": "_compat.declarations:set_rule"},
-    "rules.lint.for_systems.network_addons": {"release_rule": "_compat.declarations:release_rule"},
+    "rules.lint.for_systems.network_addons": {
+        "NOT_READY_TAINT": "core.kubernetes.taints:NOT_READY",
+        "release_rule": "_compat.declarations:release_rule",
+    },
     "systems.helm.releases.containers.container": {
         "port_number": "core.kubernetes.ports:port_number"
     },
@@ -480,7 +483,10 @@ NAMES = {
         "NOTHING": "NO_ERRORS",
         "REPLACED": "BRIEF_OUTAGE",
     },
-    "faults.probes.cluster_health.transition": {"Moment": "ObservedTransition"},
+    "faults.probes.cluster_health.transition": {
+        "toleration": "core.kubernetes.taints:seconds_until_eviction",
+        "Moment": "ObservedTransition",
+    },
     "systems.chaos_mesh.value_formats": {
         "number": "core.number_text:parse_number",
         "duration": "core.kubernetes.go_durations:parse",
@@ -826,6 +832,7 @@ NAMES = {
         "ride": "send_requests",
     },
     "suites.tenancy.admission.placement": {
+        "HARD": "_compat.constants:HARD_TAINT_EFFECTS",
         "Trick": "PlacementAttempt",
         "tricks": "placement_attempts",
     },

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.whatif.replicas import Replica
     from pytest_k8sha.whatif.rescheduling import Rescheduling
 
-_NO_SCHEDULE = {"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}
+_NO_SCHEDULE = {"key": taints.UNREACHABLE, "effect": "NoSchedule"}
 _NO_EXECUTE = {**_NO_SCHEDULE, "effect": "NoExecute"}
 _NO_CONTROL_PLANE = Cause("control-plane", "the control plane is down, so no pod is replaced")
 _NOT_EVICTED = Cause(
@@ -94,5 +94,4 @@ def _zones_without_eviction(state: Rescheduling) -> set[str]:
 
 def _is_never_evicted(replica: Replica) -> bool:
     """Whether a pod stays on an unreachable node without a time limit."""
-    tolerations = replica.pod["spec"].get("tolerations") or []
-    return taints.seconds_until_eviction(tolerations, _NO_EXECUTE["key"]) is None
+    return taints.seconds_until_eviction(replica.pod) is None

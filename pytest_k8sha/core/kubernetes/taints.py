@@ -1,10 +1,13 @@
-"""Taints and tolerations, as the scheduler compares them."""
+"""Taints and tolerations, as the scheduler and the taint eviction controller compare them."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
 from typing import Any
+
+NOT_READY = "node.kubernetes.io/not-ready"
+UNREACHABLE = "node.kubernetes.io/unreachable"
 
 _INTEGER = re.compile(r"0|-?[1-9][0-9]{0,18}")
 """Kubernetes accepts neither a plus sign nor leading zeros."""
@@ -46,19 +49,36 @@ def tolerates(toleration: Mapping[str, Any], taint: Mapping[str, Any]) -> bool:
     return (toleration.get("value") or "") == (taint.get("value") or "")
 
 
-def seconds_until_eviction(tolerations: Iterable[Mapping[str, Any]], key: str) -> float | None:
-    """Returns how long a pod stays on a node with this ``NoExecute`` taint; None if it is never evicted.
-
-    The taint eviction controller uses the first toleration that matches (``GetMatchingTolerations``).
-    """
-    taint = {"key": key, "effect": "NoExecute"}
+def matching_toleration(
+    tolerations: Iterable[Mapping[str, Any]], taint: Mapping[str, Any]
+) -> Mapping[str, Any] | None:
+    """Returns the first toleration that matches a taint. Later ones have no effect (``GetMatchingTolerations``)."""
     for toleration in tolerations:
         # A toleration without a key is valid only with the operator Exists.
         is_valid = toleration.get("key") or toleration.get("operator") == "Exists"
         if is_valid and tolerates(toleration, taint):
-            seconds = toleration.get("tolerationSeconds")
-            return None if seconds is None else max(0.0, float(seconds))
-    return 0.0
+            return toleration
+    return None
+
+
+def tolerates_forever(tolerations: Iterable[Mapping[str, Any]], taint: Mapping[str, Any]) -> bool:
+    """Whether a taint is tolerated without a time limit."""
+    toleration = matching_toleration(tolerations, taint)
+    return toleration is not None and toleration.get("tolerationSeconds") is None
+
+
+def seconds_until_eviction(pod: Mapping[str, Any]) -> float | None:
+    """Returns how long a pod stays on an unreachable node: None if forever, 0 without a toleration.
+
+    Pass a stored pod, not a template: admission adds a toleration of 300 seconds to a pod that has none.
+    """
+    tolerations = (pod.get("spec") or {}).get("tolerations") or ()
+    toleration = matching_toleration(tolerations, {"key": UNREACHABLE, "effect": "NoExecute"})
+    if toleration is None:
+        return 0.0
+
+    seconds = toleration.get("tolerationSeconds")
+    return None if seconds is None else max(0.0, float(seconds))
 
 
 def _is_less(left: object, right: object) -> bool:

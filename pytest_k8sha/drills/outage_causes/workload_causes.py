@@ -236,8 +236,7 @@ def _on_lost_node(pod: Object, nodes: Nodes) -> tuple[int, Cause] | None:
         return _NODE_LOST, Cause(reason="NodeLost", message=message, remedy=remedy)
 
     # Kubernetes evicts the pod only after its toleration of the unreachable node has run out.
-    tolerations = pod["spec"].get("tolerations") or []
-    seconds = seconds_until_eviction(tolerations, "node.kubernetes.io/unreachable")
+    seconds = seconds_until_eviction(pod)
     delay = f" (tolerationSeconds: {seconds:.0f})" if seconds else ""
     message = f"on a node that is not ready ({node}), and not evicted yet{delay}"
     return _NODE_LOST, Cause(

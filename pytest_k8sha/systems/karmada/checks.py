@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.taints import admits
+from pytest_k8sha.core.kubernetes.taints import tolerates_forever
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
 from pytest_k8sha.extension import Cause, Problem, check, name_of, selects, value_at
 from pytest_k8sha.rules.workloads.results import require
@@ -104,11 +104,8 @@ def _tolerates_forever(policy: Object, taint: Object) -> bool:
 
     The first toleration that matches a NoExecute taint decides.
     """
-    cluster = {"spec": {"taints": [{**taint, "effect": "NoExecute"}]}}
-    for toleration in value_at(policy, "spec.placement.clusterTolerations") or []:
-        if admits(cluster, [toleration]):
-            return toleration.get("tolerationSeconds") is None
-    return False
+    tolerations = value_at(policy, "spec.placement.clusterTolerations") or []
+    return tolerates_forever(tolerations, {**taint, "effect": "NoExecute"})
 
 
 def _taints_when_lost(spec: Object, name: str, member: Object | None) -> bool:

@@ -20,6 +20,7 @@ from pytest_k8sha.core.errors import (
     TransportError,
     UsageError,
 )
+from pytest_k8sha.core.kubernetes.taints import seconds_until_eviction
 from pytest_k8sha.core.model import Impact, Run, Verdict
 from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.settings import bundled
@@ -29,7 +30,6 @@ from pytest_k8sha.faults.probes.cluster_health import (
     canary,
     control_plane,
     failure_domains,
-    transition,
 )
 from pytest_k8sha.faults.probes.sample import RequestOutcome
 from pytest_k8sha.rules.judge import Judge
@@ -432,7 +432,7 @@ def test_a_settled_inventory_has_every_workload_with_its_scheduled_pods(shop):
 def test_pods_get_the_default_toleration_of_the_cluster(ha_cluster):
     pods = ha_cluster.resource("v1", "Pod").list("shop")
 
-    assert {transition.toleration(pod) for pod in pods} == {TOLERATION_SECONDS}
+    assert {seconds_until_eviction(pod) for pod in pods} == {TOLERATION_SECONDS}
 
 
 @pytest.fixture(

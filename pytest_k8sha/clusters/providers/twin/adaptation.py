@@ -19,6 +19,7 @@ from pytest_k8sha.core.kubernetes.objects import (
     value_at,
 )
 from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.taints import NOT_READY, UNREACHABLE
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -36,7 +37,7 @@ _HANDLED_FINALIZERS = (
     "orphan",
     "foreground",
 )
-_NODE_LOSS = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
+_NODE_LOSS = (NOT_READY, UNREACHABLE)
 _DEFAULT_TOLERATION = 300
 _CONTROL_PLANE_ROLES = (
     "system:controller:", "system:kube-controller-manager", "system:kube-scheduler", "system:volume-scheduler",

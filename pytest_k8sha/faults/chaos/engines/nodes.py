@@ -14,6 +14,7 @@ from pytest_k8sha.core.kubernetes.node_status import is_cordoned
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.kubernetes.owners import stays_on_node
 from pytest_k8sha.core.kubernetes.selectors import selects
+from pytest_k8sha.core.kubernetes.taints import untolerated
 from pytest_k8sha.core.kubernetes.well_known_labels import CONTROL_PLANE, ZONE
 from pytest_k8sha.faults.chaos import preflight
 from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Plan, Target
@@ -284,11 +285,7 @@ class NodesEngine:
 
 def _taints(node: Object) -> set[str]:
     """Returns the keys of the taints that prevent scheduling."""
-    return {
-        t["key"]
-        for t in (node.get("spec") or {}).get("taints") or []
-        if t["effect"] != "PreferNoSchedule"
-    }
+    return {taint["key"] for taint in untolerated(node, tolerations=())}
 
 
 def _configured_taints(node: Object) -> set[str]:

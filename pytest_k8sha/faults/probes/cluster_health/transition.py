@@ -5,9 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from pytest_k8sha.core.kubernetes.taints import seconds_until_eviction
-
-UNREACHABLE = "node.kubernetes.io/unreachable"
+from pytest_k8sha.core.kubernetes.taints import NOT_READY, UNREACHABLE
 
 
 @dataclass
@@ -39,14 +37,7 @@ class ObservedTransition:
 
 def lost_node_tolerations(seconds: int) -> list[dict[str, Any]]:
     """Returns the tolerations with which a pod is evicted ``seconds`` after its node is tainted as lost."""
-    keys = "node.kubernetes.io/not-ready", UNREACHABLE
     return [
         {"key": key, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": seconds}
-        for key in keys
+        for key in (NOT_READY, UNREACHABLE)
     ]
-
-
-def toleration(pod: dict[str, Any]) -> float | None:
-    """Returns the seconds that a pod stays on an unreachable node: None if forever, 0 without a toleration."""
-    entries = (pod.get("spec") or {}).get("tolerations") or []
-    return seconds_until_eviction(entries, UNREACHABLE)

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.kubernetes import taints
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.rollouts import update_limits
 from pytest_k8sha.core.safety.free_text import redact_text
@@ -84,7 +85,6 @@ NOT_SHARED = Rule(
     "correct the name, the ID or the annotation",
 )
 
-NOT_READY_TAINT = "node.kubernetes.io/not-ready"
 LOOPBACK = ("localhost", "127.0.0.1", "::1")
 RELEASE_KINDS = (("helm.toolkit.fluxcd.io", "HelmRelease"), ("argoproj.io", "Application"))
 INLINE_VALUES = {
@@ -195,9 +195,10 @@ def deployment_mistakes(pod: Pod, need: str) -> Iterator[Finding]:
         message = f"it needs the pod network, but the agents that provide that network {need}"
         yield NEVER_READY.failed("no-host-network", at, message, "set hostNetwork: true", "warning")
 
-    if not _tolerates_not_ready(pod):
+    new_node = {"spec": {"taints": [{"key": taints.NOT_READY, "effect": "NoSchedule"}]}}
+    if not taints.admits(new_node, pod.spec.get("tolerations") or ()):
         message = f"it cannot be scheduled on a new cluster: no node is ready before the agents are, and they {need}"
-        remedy = f"add a toleration with key: {NOT_READY_TAINT} and operator: Exists"
+        remedy = f"add a toleration with key: {taints.NOT_READY} and operator: Exists"
         yield NEVER_READY.failed(
             "not-ready-not-tolerated", at / "tolerations", message, remedy, "warning"
         )
@@ -211,17 +212,6 @@ def deployment_mistakes(pod: Pod, need: str) -> Iterator[Finding]:
         at = FieldPath(pod.owner, ("spec", "replicas"))
         remedy = "set spec.strategy.rollingUpdate.maxUnavailable to 1"
         yield NOT_REDUNDANT.failed("update-needs-spare-node", at, message, remedy)
-
-
-def _tolerates_not_ready(pod: Pod) -> bool:
-    for toleration in pod.spec.get("tolerations") or ():
-        # An empty key or effect matches all.
-        key = toleration.get("key")
-        if toleration.get("effect", "") in {"", "NoSchedule"} and (
-            not key or key == NOT_READY_TAINT
-        ):
-            return True
-    return False
 
 
 def _update_needs_spare_node(pod: Pod) -> bool:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes import node_affinity
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
-from pytest_k8sha.core.kubernetes.taints import tolerates
+from pytest_k8sha.core.kubernetes.taints import tolerates_forever
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.catalogue import Cause, check
@@ -447,12 +447,8 @@ def _meant_key(key: str) -> str:
 
 
 def _tolerates_unreachable_node(spec: Object) -> bool:
-    for toleration in spec.get("tolerations") or ():
-        # Admission gives every pod a toleration that ends after 300 seconds.
-        is_lasting = toleration.get("tolerationSeconds") is None
-        if is_lasting and any(tolerates(toleration, taint) for taint in UNREACHABLE):
-            return True
-    return False
+    tolerations = spec.get("tolerations") or ()
+    return any(tolerates_forever(tolerations, taint) for taint in UNREACHABLE)
 
 
 def _describe(obstacle: Obstacle) -> str:

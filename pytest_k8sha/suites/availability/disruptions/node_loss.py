@@ -19,6 +19,7 @@ from pytest_k8sha.clusters.cleanup.undo import Undo
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.kubernetes.storage import claim_template_names, stateful_set_claim
+from pytest_k8sha.core.kubernetes.taints import seconds_until_eviction
 from pytest_k8sha.faults.chaos.engines.nodes import CONDITION_TAINT_PREFIX as PASSING
 from pytest_k8sha.faults.chaos.engines.nodes import MERGE
 from pytest_k8sha.faults.chaos.faults import node_fault
@@ -28,7 +29,6 @@ from pytest_k8sha.faults.probes.cluster_health.state_recorder import (
     PodState,
     StateRecorder,
 )
-from pytest_k8sha.faults.probes.cluster_health.transition import ObservedTransition, toleration
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
 from pytest_k8sha.faults.probes.traffic import Traffic
 from pytest_k8sha.rules.catalogue import Cause, check
@@ -39,6 +39,7 @@ from pytest_k8sha.suites.availability.disruptions.draining import choose_worker,
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.probes.cluster_health.transition import ObservedTransition
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.model import Inventory, Workload
@@ -276,7 +277,11 @@ def _record_affected(cluster: Cluster, inventory: Inventory, loss: NodeLossResul
             continue
 
         uids = {p.uid for p in pods}
-        times = [toleration(p) for p in inventory.pods_of(workload) if p["metadata"]["uid"] in uids]
+        times = [
+            seconds_until_eviction(p)
+            for p in inventory.pods_of(workload)
+            if p["metadata"]["uid"] in uids
+        ]
         finite = [t for t in times if t is not None]
         affected = AffectedWorkload(
             workload, pods, max(finite, default=0.0) if len(finite) == len(times) else None

@@ -17,16 +17,13 @@ from pytest_k8sha.core.errors import Inconclusive, RequestError, WaitTimeout
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, name_of
+from pytest_k8sha.core.kubernetes.taints import seconds_until_eviction
 from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.faults.chaos.engines.nodes import NodesEngine
 from pytest_k8sha.faults.chaos.faults import node_fault
 from pytest_k8sha.faults.probes.cluster_health import canary
 from pytest_k8sha.faults.probes.cluster_health.failure_domains import Place, stands_on
-from pytest_k8sha.faults.probes.cluster_health.transition import (
-    UNREACHABLE,
-    ObservedTransition,
-    toleration,
-)
+from pytest_k8sha.faults.probes.cluster_health.transition import UNREACHABLE, ObservedTransition
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
 
 if TYPE_CHECKING:
@@ -105,7 +102,7 @@ def watched(inventory: Inventory, nodes: Container[str]) -> list[AffectedWorkloa
 def _affected_workload(
     name: str, workload: Workload | None, pods: list[dict[str, Any]], replicas: int
 ) -> AffectedWorkload:
-    times = [toleration(pod) for pod in pods]
+    times = [seconds_until_eviction(pod) for pod in pods]
     finite = [t for t in times if t is not None]
     longest = max(finite) if len(finite) == len(times) else None
     return AffectedWorkload(

@@ -21,7 +21,7 @@ from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, Wai
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.kubernetes import node_affinity, taints
 from pytest_k8sha.core.kubernetes.conditions import is_ready
-from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.reason_code import skip_code
@@ -36,6 +36,7 @@ from pytest_k8sha.faults.probes.measurement import Measurement, read_back
 from pytest_k8sha.faults.probes.outage import Fault, Outage, span
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.inventory import is_judged
+from pytest_k8sha.rules.workloads.scheduler.volumes import affinity_of
 from pytest_k8sha.suites.availability import control_sets
 
 if TYPE_CHECKING:
@@ -191,13 +192,9 @@ def _choose_node(cluster: Cluster) -> tuple[str, list[Object]]:
 
 
 def can_mount(volume: Object, node: Object) -> bool:
-    """Whether the node matches the nodeAffinity of a PersistentVolume."""
-    required = {
-        "requiredDuringSchedulingIgnoredDuringExecution": value_at(
-            volume, "spec.nodeAffinity.required"
-        )
-    }
-    return node_affinity.matches({"affinity": {"nodeAffinity": required}}, node)
+    """Whether the node matches the nodeAffinity of a PersistentVolume, or else its zone labels."""
+    affinity = affinity_of(volume, zone_labels=True, nodes=[node])
+    return node_affinity.matches(affinity, node)
 
 
 def _start(
@@ -221,8 +218,9 @@ def _start(
         if not any(can_mount(volume, other) for other in other_nodes):
             judge.failed(
                 store,
-                seen=f"its volume is bound to node {node}: the nodeAffinity of the PersistentVolume matches no other "
-                "node that accepts pods, so the data is unavailable while that node is down; no node was stopped",
+                seen=f"its volume is bound to node {node}: the nodeAffinity or zone of the PersistentVolume matches "
+                "no other node that accepts pods, so the data is unavailable while that node is down; "
+                "no node was stopped",
                 remedy=f"{_REPLICATED}; for a zonal disk, add a node to its zone. If the application replicates its "
                 "own data, accept this finding",
                 code="volume-bound-to-node",

@@ -9,7 +9,7 @@ from pytest_k8sha.clusters.usage import model
 from pytest_k8sha.clusters.usage.control_plane import DEFAULT_ETCD_QUOTA
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.node_status import is_schedulable
-from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.taints import untolerated
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.usage.figures import SAMPLE, Figure, Gap, Observation, size
 from pytest_k8sha.rules.workloads.cluster_nodes.node_roles import is_control_plane
@@ -63,9 +63,9 @@ def _takes_pods(node: Object) -> bool:
 
 def _taints(node: Object) -> str:
     texts = set()
-    for taint in value_at(node, "spec.taints") or ():
+    for taint in untolerated(node, tolerations=()):
         is_condition = taint["key"].startswith("node.kubernetes.io/")
-        if taint["effect"] != "PreferNoSchedule" and not is_condition:
+        if not is_condition:
             texts.add(f"{taint['key']}={taint.get('value', '')}".rstrip("="))
     return "+".join(sorted(texts))
 

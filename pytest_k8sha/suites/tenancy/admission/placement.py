@@ -11,6 +11,7 @@ from pytest_k8sha.core.errors import ApiError, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.pod_status import has_started
+from pytest_k8sha.core.kubernetes.taints import untolerated
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually
@@ -36,7 +37,6 @@ CONDITIONS = "node.kubernetes.io/"
 """Taints that reflect a node's condition do not reserve it."""
 
 REFUSED_BY = (*ADMISSION, NODE_SELECTOR)
-HARD = frozenset({"NoSchedule", "NoExecute"})
 
 
 @dataclass(frozen=True)
@@ -65,7 +65,7 @@ def reserved_nodes(cluster: Cluster) -> list[Node]:
     """The ready nodes with a taint that keeps ordinary pods away."""
     nodes = []
     for node in cluster.snapshot.current("v1", "Node"):
-        hard = (taint for taint in node["spec"].get("taints") or [] if taint["effect"] in HARD)
+        hard = untolerated(node, tolerations=())
         taints = tuple(taint for taint in hard if not taint["key"].startswith(CONDITIONS))
         if taints and is_ready(node):
             nodes.append(Node(name_of(node), taints))

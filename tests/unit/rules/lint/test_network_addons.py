@@ -112,6 +112,11 @@ CILIUM = [
         "{operator: Exists}",
         "{operator: Exists, effect: NoExecute}",
     ),
+    (
+        "LNT-047 warning not-ready-not-tolerated",
+        "{operator: Exists}",
+        "{key: node.kubernetes.io/not-ready, value: 'true'}",
+    ),
     ("LNT-048 warning update-needs-spare-node", "50%", "25%"),
     ("LNT-007 error optional-key-missing:DEBUG", '  debug: "false"\n', ""),
     (

@@ -7,12 +7,9 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.kubernetes.taints import seconds_until_eviction
 from pytest_k8sha.faults.probes.cluster_health.failure_domains import choose, choose_zone
-from pytest_k8sha.faults.probes.cluster_health.transition import (
-    UNREACHABLE,
-    ObservedTransition,
-    toleration,
-)
+from pytest_k8sha.faults.probes.cluster_health.transition import UNREACHABLE, ObservedTransition
 from pytest_k8sha.suites.availability.disruptions.pod_rescheduling import (
     incomplete_workloads,
     watched,
@@ -39,7 +36,7 @@ HERE = {"key": UNREACHABLE, "operator": "Exists", "effect": "NoExecute"}
 )
 def test_how_long_a_pod_stays(tolerations: list[dict[str, Any]], seconds: float | None) -> None:
     """As in the taint eviction controller, the first toleration that matches decides."""
-    assert toleration({"spec": {"tolerations": tolerations}}) == seconds
+    assert seconds_until_eviction({"spec": {"tolerations": tolerations}}) == seconds
 
 
 def test_the_node_with_most_workloads_is_chosen() -> None:

@@ -79,3 +79,11 @@ def test_a_class_that_is_only_a_name_is_skipped(tmp_path: Path) -> None:
     assert [(finding.verdict, finding.subject) for finding in judge.findings] == [
         (Verdict.NOT_EVALUATED, "StorageClass manual")
     ]
+
+
+@pytest.mark.parametrize(("zone", "mounts"), [("a", True), ("b", False)])
+def test_the_zone_label_of_a_volume_limits_its_nodes(zone: str, *, mounts: bool) -> None:
+    volume = {"metadata": {"labels": {"topology.kubernetes.io/zone": "a"}}, "spec": {}}
+    node = {"metadata": {"name": "other", "labels": {"topology.kubernetes.io/zone": zone}}}
+
+    assert can_mount(volume, node) is mounts

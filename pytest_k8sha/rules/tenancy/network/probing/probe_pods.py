@@ -12,9 +12,11 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core.errors import NotEvaluated, RequestError, WaitTimeout
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes import taints
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.node_status import is_schedulable
 from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.settings import Settings
@@ -50,9 +52,6 @@ START_DEADLINE = 240.0
 """Seconds for all probe pods to be ready."""
 ANSWERS = 60.0
 """Seconds for a server to answer its first request. Its pod is ready as soon as the process starts."""
-
-
-_HARD_TAINTS = {"NoSchedule", "NoExecute"}
 
 
 @dataclass(frozen=True)
@@ -92,9 +91,7 @@ def usable_nodes(cluster: Cluster) -> list[Address]:
     """The nodes that ordinary pods can run on: ready, schedulable, without a hard taint."""
     nodes = []
     for node in cluster.resource("v1", "Node").list():
-        spec = node.get("spec", {})
-        hard = any(t["effect"] in _HARD_TAINTS for t in spec.get("taints") or [])
-        if is_schedulable(node) and not hard:
+        if is_schedulable(node) and taints.admits(node, tolerations=()):
             nodes.append(address_of(node))
 
     return sorted(nodes, key=lambda a: a.node)
@@ -159,7 +156,7 @@ class ProbePods:
     def before(self, pod: Pod) -> tuple[Service, ...]:
         """The services in front of a pod."""
         services = self.services.get(pod.namespace.name, [])
-        return tuple(s for s in services if s.selector and s.selector.items() <= pod.labels.items())
+        return tuple(s for s in services if covers(s.selector, pod.labels))
 
     def clear(self) -> None:
         """Deletes the pods and Services immediately, ignoring those that no longer exist."""
