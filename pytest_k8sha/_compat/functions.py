@@ -97,3 +97,16 @@ def requested(spec: Any, resource: str) -> Any:
 def job_pod_spec(cronjob: dict[str, Any]) -> dict[str, Any]:
     """Returns the spec of a CronJob's pods."""
     return pod_spec_of(cronjob)
+
+
+def pod_containers(pod: Any) -> list[Any]:
+    """Returns the app containers of a pod, then its init containers."""
+    spec = pod.get("spec") or {}
+    return [*(spec.get("containers") or ()), *(spec.get("initContainers") or ())]
+
+
+def template_containers(template: Any) -> list[Any]:
+    """Returns the init containers of a pod template, then its app containers."""
+    from pytest_k8sha.core.kubernetes.containers import all_containers
+
+    return all_containers(template["spec"])

@@ -1064,6 +1064,7 @@ NAMES = {
         "started": "core.kubernetes.pod_status:has_started",
     },
     "suites.tenancy.fixes.pod_specs": {
+        "containers": "_compat.functions:template_containers",
         "LISTED": "rules.tenancy.messages:LISTED",
         "listed": "rules.tenancy.messages:listed",
     },
@@ -1121,6 +1122,7 @@ NAMES = {
         "PATIENCE": "PROBE_TIMEOUT",
         "sort": "classify",
     },
+    "rules.tenancy.network.cluster_view": {"containers": "_compat.functions:pod_containers"},
     "rules.tenancy.network.evaluate": {
         "blanket": "blanket_kind",
         "declared": "without_blanket_rules",

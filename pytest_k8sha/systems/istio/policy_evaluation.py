@@ -20,10 +20,11 @@ from itertools import zip_longest
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from pytest_k8sha.core import yaml_io
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.flags import command_line, parse_flags
 from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.extension import NotEvaluated, annotations_of, labels_of, name_of, selects
-from pytest_k8sha.rules.tenancy.network.cluster_view import containers, tcp_ports
+from pytest_k8sha.rules.tenancy.network.cluster_view import tcp_ports
 from pytest_k8sha.rules.tenancy.network.conditions import (
     Comparison,
     Unknown,
@@ -213,7 +214,8 @@ class Istio(Mesh):
     def proxy(self, pod: Object) -> Proxy | None:
         """Returns the proxy of a running pod; None if the pod is outside the mesh."""
         annotations = annotations_of(pod)
-        container = next((each for each in containers(pod) if each["name"] == "istio-proxy"), None)
+        containers = all_containers(pod.get("spec") or {})
+        container = next((each for each in containers if each["name"] == "istio-proxy"), None)
         if container is None:
             if annotations.get("ambient.istio.io/redirection") != "enabled":
                 return None
@@ -230,7 +232,7 @@ class Istio(Mesh):
         excluded = annotations.get("traffic.sidecar.istio.io/excludeInboundPorts", "")
         interfaces = annotations.get("traffic.sidecar.istio.io/excludeInterfaces", "")
         # The options of the init container, which sets up the redirection, override the annotations.
-        for each in containers(pod):
+        for each in containers:
             if each["name"] == "istio-init":
                 options = {flag.name: flag.value for flag in parse_flags(command_line(each))}
                 included = options.get("-b", included)

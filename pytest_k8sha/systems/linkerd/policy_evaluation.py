@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.flags import boolean_flag, flag_values
 from pytest_k8sha.extension import (
     NotEvaluated,
@@ -25,7 +26,7 @@ from pytest_k8sha.extension import (
     redact_text,
     value_at,
 )
-from pytest_k8sha.rules.tenancy.network.cluster_view import containers, declared_ports, tcp_ports
+from pytest_k8sha.rules.tenancy.network.cluster_view import declared_ports, tcp_ports
 from pytest_k8sha.rules.tenancy.network.conditions import (
     BySourceNamespace,
     Comparison,
@@ -98,7 +99,8 @@ class Proxy:
 
 
 def has_proxy(pod: Object) -> bool:
-    return any(container["name"] == "linkerd-proxy" for container in containers(pod))
+    containers = all_containers(pod.get("spec") or {})
+    return any(container["name"] == "linkerd-proxy" for container in containers)
 
 
 def parent_statuses(route: Object) -> list[Object]:
@@ -183,7 +185,8 @@ class Linkerd(Mesh):
 
     def proxy(self, pod: Object) -> Proxy | None:
         """Returns the settings of the proxy that runs in a pod; None if the pod has none."""
-        sidecars = (each for each in containers(pod) if each["name"] == "linkerd-proxy")
+        containers = all_containers(pod.get("spec") or {})
+        sidecars = (each for each in containers if each["name"] == "linkerd-proxy")
         sidecar = next(sidecars, None)
         if sidecar is None:
             return None
@@ -193,7 +196,7 @@ class Linkerd(Mesh):
         injected_policy = environment.get("LINKERD2_PROXY_INBOUND_DEFAULT_POLICY", "")
 
         arguments: list[str] = []
-        for container in containers(pod):
+        for container in containers:
             if container["name"] == "linkerd-init":
                 arguments.extend(container.get("args") or ())
 

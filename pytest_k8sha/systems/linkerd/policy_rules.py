@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.extension import (
     FieldPath,
     Rule,
@@ -15,7 +16,6 @@ from pytest_k8sha.extension import (
     redact_text,
     value_at,
 )
-from pytest_k8sha.rules.tenancy.network.cluster_view import containers
 from pytest_k8sha.rules.tenancy.network.policy import Selector
 from pytest_k8sha.systems.linkerd.mistakes import REJECTED
 from pytest_k8sha.systems.linkerd.policy_evaluation import (
@@ -121,7 +121,7 @@ def server_mistakes(server: Object, pods: Sequence[Object]) -> Iterator[Finding]
 
     entries: list[Object] = []
     for pod in selected:
-        for container in containers(pod):
+        for container in all_containers(pod.get("spec") or {}):
             entries.extend(container.get("ports") or ())
     names = {entry.get("name") for entry in entries}
     numbers = {entry.get("containerPort") for entry in entries}

@@ -16,12 +16,12 @@ from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.certs import Authority
 from pytest_k8sha.core import yaml_io
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import Object, name_of
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.rules.tenancy.network.cluster_view import containers
 from pytest_k8sha.rules.tenancy.network.probing import probe_pods
 from pytest_k8sha.systems.kind.engine import Engine
 from pytest_k8sha.systems.linkerd.service_meshes import COMPONENT, INJECT
@@ -177,7 +177,7 @@ def injected(cluster: Cluster) -> list[object]:
     answer = cluster.resource("v1", "Pod").create(pod, OFFICE, dry_run=True)
     return [
         (each.get("args"), each.get("env"))
-        for each in containers(answer)
+        for each in all_containers(answer["spec"])
         if each["name"] != "probe"
     ]
 

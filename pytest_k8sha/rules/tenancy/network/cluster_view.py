@@ -7,8 +7,9 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import RequestError
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
-from pytest_k8sha.core.kubernetes.ports import protocol_of, target_of
+from pytest_k8sha.core.kubernetes.ports import ports_of, protocol_of, target_of
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.rules.tenancy.network.conditions import (
     Condition,
@@ -115,15 +116,9 @@ def _target_port(entry: Object) -> Condition:
     return port_range(protocol, target, target)
 
 
-def containers(pod: Object) -> list[Object]:
-    """Returns the containers of a pod, including init containers, which can be sidecars."""
-    spec = pod.get("spec") or {}
-    return [*(spec.get("containers") or ()), *(spec.get("initContainers") or ())]
-
-
 def declared_ports(pod: Object) -> frozenset[tuple[str, int]]:
     """Returns the protocol and the number of each ``containerPort`` of a pod."""
-    ports = (port for container in containers(pod) for port in container.get("ports") or ())
+    ports = ports_of(all_containers(pod.get("spec") or {}))
     return frozenset((protocol_of(port), port["containerPort"]) for port in ports)
 
 

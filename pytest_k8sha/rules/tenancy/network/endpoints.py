@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.kubernetes.ports import protocol_of, target_of, target_port_number
 from pytest_k8sha.core.kubernetes.selectors import covers
@@ -38,10 +39,7 @@ class NamedPort:
 
 
 def _named_ports(pod_spec: Mapping[str, Any]) -> Iterator[NamedPort]:
-    # Restartable init containers are sidecars, and their ports count like any other's.
-    init_containers = pod_spec.get("initContainers") or []
-    sidecars = [each for each in init_containers if each.get("restartPolicy") == "Always"]
-    for container in (*pod_spec["containers"], *sidecars):
+    for container in long_running(pod_spec):
         for port in container.get("ports") or []:
             if port.get("name"):
                 yield NamedPort(port["name"], port["containerPort"], protocol_of(port))

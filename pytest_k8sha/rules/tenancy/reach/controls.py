@@ -7,11 +7,12 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.network.addresses import join_host_port
 from pytest_k8sha.core.wait import wait_at_most
-from pytest_k8sha.rules.tenancy.network.cluster_view import containers, declared_ports
+from pytest_k8sha.rules.tenancy.network.cluster_view import declared_ports
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Address, Namespace, Pod
 from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import ConnectionOutcome
 from pytest_k8sha.rules.tenancy.reach import sources
@@ -105,7 +106,9 @@ def require_answering(
 def _readiness_ports(pod: Object) -> set[int]:
     """Returns the ports at which a ready pod answers its kubelet, which no policy blocks."""
     keys = ("ports", "readinessProbe")
-    return pod_ports.probed({key: each.get(key) for key in keys} for each in containers(pod))
+    return pod_ports.probed(
+        {key: each.get(key) for key in keys} for each in all_containers(pod.get("spec") or {})
+    )
 
 
 def _require_listening(cluster: Cluster, pod: Pod, port: int) -> None:

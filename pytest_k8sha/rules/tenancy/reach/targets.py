@@ -7,10 +7,11 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive, UsageError
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.ports import protocol_of
 from pytest_k8sha.core.network.addresses import join_host_port
-from pytest_k8sha.rules.tenancy.network.cluster_view import containers, declared_ports
+from pytest_k8sha.rules.tenancy.network.cluster_view import declared_ports
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Namespace, Pod, Service
 from pytest_k8sha.rules.workloads.pod_specs import ports as pod_ports
 
@@ -131,7 +132,7 @@ def _of_pods(target: ReadyPods, port: int | str, *, is_primary: bool) -> Iterato
     for obj, pod in zip(target.objects, target.pods, strict=True):
         ports = set(declared_ports(obj))
         if not port:
-            probed = pod_ports.probed(containers(obj))
+            probed = pod_ports.probed(all_containers(obj.get("spec") or {}))
             ports |= {(TCP, number) for number in probed}
         elif isinstance(port, str):
             ports = {(each.protocol, each.number) for each in pod.ports if each.name == port}

@@ -17,6 +17,7 @@ from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.fix import Change, Fix
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.rules.tenancy.messages import listed
@@ -330,7 +331,7 @@ def _entry_points(
             yield f"Service {namespace}/{name_of(service)} (externalIPs)"
 
     for workload, pod in templates.items():
-        if any(pod_specs.has_host_port(container) for container in pod_specs.containers(pod)):
+        if any(pod_specs.has_host_port(container) for container in all_containers(pod["spec"])):
             yield f"{workload} (hostPort)"
 
     for route in published_ports.routes(cluster, namespace):

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.suites.tenancy.fixes import creators, pod_specs
@@ -140,7 +141,7 @@ def _is_baseline(template: Object) -> bool:
     if any("hostPath" in volume for volume in spec.get("volumes") or ()):
         return False
 
-    containers = pod_specs.containers(template)
+    containers = all_containers(template["spec"])
     for container in containers:
         if pod_specs.has_host_port(container) or _calls_other_host(container):
             return False
@@ -198,7 +199,7 @@ def _is_restricted(template: Object) -> bool:
     if pod.get("runAsNonRoot") is False or pod.get("runAsUser") == 0:
         return False
 
-    containers = pod_specs.containers(template)
+    containers = all_containers(template["spec"])
     return all(_is_restricted_context({**pod, **_context(container)}) for container in containers)
 
 

@@ -82,9 +82,5 @@ def _projects_token(pod_spec: Object) -> bool:
     return False
 
 
-def containers(template: Object) -> list[Object]:
-    return [*(template["spec"].get("initContainers") or ()), *template["spec"]["containers"]]
-
-
 def has_host_port(container: Object) -> bool:
     return any(port.get("hostPort") for port in container.get("ports") or ())
