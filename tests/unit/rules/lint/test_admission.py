@@ -194,3 +194,11 @@ def test_an_ingress_of_a_removed_version_is_still_checked(version, name, port, i
         for finding in linter.lint(files.Texts([files.Text("a.yaml", text)])).findings
     }
     assert rules == {"LNT-004", *["AVL-SEL-002"] * is_wrong}
+
+
+def test_a_default_limit_applies_below_a_pod_level_limit():
+    java = web(command=["java", "-Xmx2g"])
+    java["spec"]["template"]["spec"]["resources"] = {"limits": {"memory": "4Gi"}}
+
+    assert not found("memory-above-limit", [java])
+    assert found("memory-above-limit", [java, limits(default="1Gi")])

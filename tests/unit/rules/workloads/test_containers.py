@@ -329,3 +329,13 @@ def test_the_remedy_for_a_single_worker_names_recreate() -> None:
     (serving,) = references.replicas(inventory(workload(replicas=1), services=[service("web")]), 2)
     assert (serving.verdict, serving.code) == (Verdict.FAILED, "single-replica")
     assert ("spec.replicas: 2" in serving.remedy, "Recreate" in serving.remedy) == (True, False)
+
+
+@pytest.mark.parametrize("zero", [0, "0"])
+def test_a_request_of_zero_does_not_default_to_the_limit(zero: int | str) -> None:
+    resources = {"requests": {"cpu": zero}, "limits": {"cpu": 1, "memory": "1Gi"}}
+    subject = workload(pod={"containers": [{"name": "web", "resources": resources}]})
+
+    results = containers.resources(inventory(subject))
+
+    assert [result.code for result in results] == ["missing-resources:requests.cpu"]

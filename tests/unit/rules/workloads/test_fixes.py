@@ -292,3 +292,19 @@ def test_the_finding_stays_if_the_objects_for_its_fix_cannot_be_read() -> None:
     inventory = cluster(web())
     inventory.objects = fail
     assert fixes(container_shutdown.check_shutdown, inventory) == [None]
+
+
+@pytest.mark.parametrize(
+    ("scope", "verdict"), [("NotTerminating", "failed"), ("Terminating", "passed")]
+)
+def test_a_full_quota_blocks_the_update_of_the_pods_in_its_scope(scope: str, verdict: str) -> None:
+    inventory = cluster(web(), quota({"pods": "3"}, {"pods": "3"}, scopes=[scope]))
+
+    assert [finding.verdict for finding in updates.rollout(inventory)] == [verdict]
+
+
+def test_a_pod_level_limit_satisfies_a_quota_on_limits() -> None:
+    subject = web({"resources": {"limits": {"cpu": "1"}}})
+    inventory = cluster(subject, quota({"limits.cpu": "9"}, {"limits.cpu": "3"}))
+
+    assert all(fixes(container_shutdown.check_shutdown, inventory))

@@ -306,3 +306,12 @@ def test_a_node_without_a_zone_is_no_zone_of_its_own(
         judge = Judge()
         judge.add([seen])
         assert judge.conclude()[0] is verdict
+
+
+def test_a_later_toleration_does_not_keep_a_replica_on_a_lost_node() -> None:
+    forever = {"operator": "Exists", "effect": "NoExecute"}
+    subject = workload(pod={"tolerations": [forever | {"tolerationSeconds": 30}, forever]})
+
+    results = spread.replaceable(inventory(subject))
+
+    assert [result.verdict for result in results] == [Verdict.PASSED]

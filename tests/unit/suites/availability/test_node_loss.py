@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
 
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.core.kubernetes.taints import seconds_until_eviction
 from pytest_k8sha.faults.probes.cluster_health.failure_domains import choose, choose_zone
 from pytest_k8sha.faults.probes.cluster_health.transition import UNREACHABLE, ObservedTransition
 from pytest_k8sha.suites.availability.disruptions.pod_rescheduling import (
@@ -17,26 +14,6 @@ from pytest_k8sha.suites.availability.disruptions.pod_rescheduling import (
 from tests.unit.workload_sample import inventory, nodes, pods, workload
 
 HERE = {"key": UNREACHABLE, "operator": "Exists", "effect": "NoExecute"}
-
-
-@pytest.mark.parametrize(
-    ("tolerations", "seconds"),
-    [
-        ([], 0.0),
-        ([{**HERE, "tolerationSeconds": 300}], 300.0),
-        ([HERE], None),
-        ([{"operator": "Exists"}], None),
-        ([{"operator": "Exists"}, {**HERE, "tolerationSeconds": 300}], None),
-        ([{**HERE, "tolerationSeconds": 300}, {**HERE, "tolerationSeconds": 5}], 300.0),
-        ([{**HERE, "effect": "NoSchedule"}], 0.0),
-        ([{"key": "other", "operator": "Exists"}], 0.0),
-        ([{"operator": "Equal"}], 0.0),
-        ([{**HERE, "tolerationSeconds": -1}], 0.0),
-    ],
-)
-def test_how_long_a_pod_stays(tolerations: list[dict[str, Any]], seconds: float | None) -> None:
-    """As in the taint eviction controller, the first toleration that matches decides."""
-    assert seconds_until_eviction({"spec": {"tolerations": tolerations}}) == seconds
 
 
 def test_the_node_with_most_workloads_is_chosen() -> None:

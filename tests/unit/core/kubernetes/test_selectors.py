@@ -8,7 +8,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pytest_k8sha.core.kubernetes.selectors import covers, selects, text
+from pytest_k8sha.core.kubernetes.selectors import (
+    covers,
+    is_empty,
+    is_label_selector,
+    label_keys,
+    selects,
+    text,
+)
 
 LABELS = {"app": "web", "tier": "front"}
 words = st.text("abc", min_size=1, max_size=3)
@@ -62,3 +69,20 @@ def test_selectors_are_formatted_as_kubectl_takes_them() -> None:
         text({"matchLabels": {"app": "web"}, "matchExpressions": [expression]})
         == "app=web,tier in (a,b)"
     )
+
+
+def test_the_keys_include_those_that_must_be_absent() -> None:
+    absent = {"key": "canary", "operator": "DoesNotExist"}
+    selector = {"matchLabels": {"app": "web"}, "matchExpressions": [absent]}
+
+    assert label_keys(selector) == {"app", "canary"}
+
+
+def test_a_selector_with_empty_fields_is_empty() -> None:
+    assert is_empty({"matchLabels": {}, "matchExpressions": None})
+    assert not is_empty({"matchLabels": {"app": "web"}})
+
+
+def test_the_selector_of_a_service_is_no_label_selector() -> None:
+    assert not is_label_selector({"app": "web"})
+    assert is_label_selector({"matchLabels": {"app": "web"}})
