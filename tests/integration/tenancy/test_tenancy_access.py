@@ -1,9 +1,8 @@
-"""The tenancy checks against a real API server: few reviews decide as all do, and a low ceiling is kept."""
-
-from __future__ import annotations
+"""The access checks of tenants and their diagnostics, on a real API server."""
 
 import copy
-from typing import TYPE_CHECKING, Any
+from contextlib import contextmanager
+from types import SimpleNamespace
 
 import pytest
 
@@ -33,315 +32,395 @@ from pytest_k8sha.suites.tenancy.rbac import (
 )
 from pytest_k8sha.suites.tenancy.takeover import hijacking
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-    from pathlib import Path
-
-    from tests.conftest import KeptCluster
-
 RBAC = "rbac.authorization.k8s.io"
 
 
-def _cluster(kept: KeptCluster, private: Path, ceiling: Impact | None = None) -> Cluster:
+def open_cluster(local_cluster, folder, ceiling=None):
     run = Run(id="run-tenancy", owner="tests", expires=int(epoch()) + 3600)
-    return Cluster(
-        kept.state, LocalProvider(kept.settings), run=run, private=private, ceiling=ceiling
+    provider = LocalProvider(local_cluster.settings)
+    return Cluster(local_cluster.state, provider, run=run, private=folder, ceiling=ceiling)
+
+
+@pytest.fixture(scope="module")
+def cluster(local_cluster, tmp_path_factory):
+    return open_cluster(local_cluster, tmp_path_factory.mktemp("private"))
+
+
+def developer_binding(tenant, kind, metadata, role_kind, role_name):
+    return {
+        "apiVersion": f"{RBAC}/v1",
+        "kind": kind,
+        "metadata": metadata,
+        "roleRef": {"apiGroup": RBAC, "kind": role_kind, "name": role_name},
+        "subjects": [{"apiGroup": RBAC, "kind": "Group", "name": f"{tenant.name}:developers"}],
+    }
+
+
+def grant_to_developers(cluster, tenant, kind, name, rules):
+    """Creates a Role or ClusterRole, and a binding of the same name."""
+    metadata = {"name": name}
+    if kind == "Role":
+        metadata["namespace"] = tenant.namespace
+
+    role = {"apiVersion": f"{RBAC}/v1", "kind": kind, "metadata": metadata, "rules": rules}
+    cluster.apply([role, developer_binding(tenant, f"{kind}Binding", metadata, kind, name)])
+
+
+@contextmanager
+def developer_cluster_role(cluster, tenant, name, rules):
+    grant_to_developers(cluster, tenant, "ClusterRole", name, rules)
+    try:
+        yield
+    finally:
+        cluster.resource(f"{RBAC}/v1", "ClusterRoleBinding").delete(name)
+        cluster.resource(f"{RBAC}/v1", "ClusterRole").delete(name)
+
+
+def wait_until_allowed(persona, verb, resource, **scope):
+    eventually(
+        lambda: persona.may(verb, resource=resource, **scope)[0],
+        what=f"{persona} may {verb} {resource}",
     )
 
 
 @pytest.fixture(scope="module")
-def east(local_cluster: KeptCluster, tmp_path_factory: pytest.TempPathFactory) -> Cluster:
-    """The shared local cluster, used as a run uses it."""
-    return _cluster(local_cluster, tmp_path_factory.mktemp("private"))
-
-
-def _grant(
-    cluster: Cluster, tenant: Tenant, kind: str, name: str, rules: list[dict[str, Any]]
-) -> None:
-    where = {"namespace": tenant.namespace} if kind == "Role" else {}
-    meta = {"name": f"{tenant.name}-{name}", **where}
-    ref = {"apiGroup": RBAC, "kind": kind, "name": meta["name"]}
-    group = {"apiGroup": RBAC, "kind": "Group", "name": f"{tenant.name}:developers"}
-    cluster.apply(
-        [
-            {"apiVersion": f"{RBAC}/v1", "kind": kind, "metadata": meta, "rules": rules},
-            {
-                "apiVersion": f"{RBAC}/v1",
-                "kind": f"{kind}Binding",
-                "metadata": meta,
-                "roleRef": ref,
-                "subjects": [group],
-            },
-        ]
-    )
-
-
-@pytest.fixture(scope="module")
-def leaky(east: Cluster) -> Iterator[Tenant]:
-    """A tenant of the handbook whose developers hold rules of every shape besides."""
-    order = TenantSpec(name=nonce("leaky"), template=bundled("fixtures", "tenants", "handbook"))
-    tenant = template.establish(east, order)
-    _grant(
-        east,
-        tenant,
-        "Role",
-        "star",
-        [{"apiGroups": ["*"], "resources": ["*/status"], "verbs": ["patch"]}],
-    )
-    named = {
+def leaky_tenant(cluster):
+    """A tenant with the handbook's roles. Its developers also have wildcard, named and cluster-wide rules."""
+    wildcard_rule = {"apiGroups": ["*"], "resources": ["*/status"], "verbs": ["patch"]}
+    named_rule = {
         "apiGroups": [""],
         "resources": ["secrets"],
         "resourceNames": ["db"],
         "verbs": ["get", "update"],
     }
-    wide = {
+    wide_rule = {
         "apiGroups": ["", "apps"],
         "resources": ["nodes", "nodes/proxy", "deployments"],
         "verbs": ["get", "list"],
     }
-    _grant(east, tenant, "ClusterRole", "wide", [named, wide])
-    eventually(
-        lambda: tenant.developer.may("get", resource="nodes")[0],
-        what="the last of the roles is in force",
+
+    spec = TenantSpec(name=nonce("leaky"), template=bundled("fixtures", "tenants", "handbook"))
+    tenant = template.establish(cluster, spec)
+    grant_to_developers(cluster, tenant, "Role", f"{tenant.name}-wildcard", [wildcard_rule])
+
+    with developer_cluster_role(cluster, tenant, f"{tenant.name}-wide", [named_rule, wide_rule]):
+        wait_until_allowed(tenant.developer, "get", "nodes")
+        yield tenant
+        template.remove(tenant)
+
+
+def run_check(check, *arguments):
+    judge = Judge()
+    check(judge, *arguments)
+    return judge
+
+
+def failed_findings(judge):
+    return [finding for finding in judge.findings if finding.verdict is Verdict.FAILED]
+
+
+@pytest.fixture(scope="class", params=["developer", "viewer", "workload"])
+def scans(cluster, leaky_tenant, request):
+    """Scans a persona's access twice: guided by the rules that the server lists, and with a review of each request."""
+    persona = leaky_tenant.persona(request.param)
+    scopes = [(persona, leaky_tenant.namespace), (persona, "kube-system"), (persona, "")]
+
+    guided = access.scan(cluster, scopes)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(access, "rules_of", lambda *_: None)
+        exhaustive = access.scan(cluster, scopes)
+
+    return SimpleNamespace(guided=guided, exhaustive=exhaustive)
+
+
+class TestGuidedScan:
+    def test_it_finds_the_same_permissions_as_an_exhaustive_scan(self, scans):
+        for guided, exhaustive in zip(scans.guided, scans.exhaustive, strict=True):
+            # An exhaustive scan cannot know the names in resourceNames.
+            unnamed = {(request, reason) for request, reason in guided.allowed if not request.name}
+
+            assert unnamed == set(exhaustive.allowed), guided.where
+
+    def test_it_decides_as_many_requests_as_an_exhaustive_scan(self, scans):
+        for guided, exhaustive in zip(scans.guided, scans.exhaustive, strict=True):
+            assert guided.decided == exhaustive.decided == exhaustive.asked
+
+    def test_it_needs_fewer_than_half_of_the_access_reviews(self, scans):
+        guided_reviews = sum(scan.asked for scan in scans.guided)
+        exhaustive_reviews = sum(scan.asked for scan in scans.exhaustive)
+
+        assert guided_reviews < exhaustive_reviews / 2
+
+    def test_it_finds_a_permission_for_a_named_object(self, cluster, leaky_tenant):
+        (scan,) = access.scan(cluster, [(leaky_tenant.developer, "kube-system")])
+
+        permissions = {(request.verb, request.what) for request, _ in scan.allowed}
+        assert ("get", "secrets 'db'") in permissions
+
+
+@pytest.fixture(scope="module")
+def read_only_cluster(local_cluster, tmp_path_factory):
+    return open_cluster(local_cluster, tmp_path_factory.mktemp("read-only"), Impact.OBSERVE)
+
+
+@pytest.fixture(scope="module")
+def read_only_tenant(read_only_cluster, leaky_tenant):
+    assert leaky_tenant.spec is not None
+    return template.describe(read_only_cluster, leaky_tenant.spec)
+
+
+class TestObserveCeiling:
+    @pytest.mark.parametrize(
+        ("check", "verdict"),
+        [
+            pytest.param(access_matrix.judge_cluster_scope, Verdict.FAILED, id="cluster scope"),
+            pytest.param(
+                access_matrix.judge_default_accounts, Verdict.PASSED, id="default accounts"
+            ),
+            pytest.param(quota.judge_bounded, Verdict.FAILED, id="quota"),
+            pytest.param(podsecurity.judge_labels, Verdict.FAILED, id="Pod Security labels"),
+            pytest.param(lifecycle.judge_complete, Verdict.FAILED, id="provisioning"),
+        ],
     )
-    yield tenant
-    template.remove(tenant)
-    for kind in ("ClusterRoleBinding", "ClusterRole"):
-        east.resource(f"{RBAC}/v1", kind).delete(f"{tenant.name}-wide")
+    def test_a_read_only_check_reaches_its_verdict(
+        self, read_only_cluster, read_only_tenant, check, verdict
+    ):
+        judge = run_check(check, read_only_cluster, [read_only_tenant])
+
+        assert judge.conclude()[0] is verdict, judge.findings
+
+    def test_a_viewer_who_reads_secrets_is_detected(self, read_only_tenant):
+        judge = run_check(secrets.judge_viewers, [read_only_tenant])
+
+        assert judge.conclude()[0] is Verdict.FAILED, judge.findings
+
+    def test_a_check_that_writes_is_refused(self, read_only_cluster, read_only_tenant):
+        with pytest.raises(ImpactRefused):
+            run_check(escalation.judge_roles, read_only_cluster, [read_only_tenant])
 
 
-@pytest.mark.parametrize("role", ["developer", "viewer", "workload"])
-def test_few_reviews_decide_as_all_do(
-    role: str, east: Cluster, leaky: Tenant, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """With the rules that the server lists, and without them, the same pairs are allowed, for the same reasons."""
-    persona = leaky.persona(role)
-    questions = [(persona, leaky.namespace), (persona, "kube-system"), (persona, "")]
-    few = access.scan(east, questions)
-    monkeypatch.setattr(access, "rules_of", lambda *_: None)
-    every = access.scan(east, questions)
-    for quick, full in zip(few, every, strict=True):
-        unnamed = {(pair, reason) for pair, reason in quick.allowed if not pair.name}
-        assert unnamed == set(full.allowed), quick.where
-        assert full.asked == full.decided == quick.decided
-    assert sum(one.asked for one in few) < sum(one.asked for one in every) / 2
-    if role == "developer":
-        # What a rule gives by name shows only when the name is asked for.
-        assert ("get", "secrets 'db'") in {(pair.verb, pair.what) for pair, _ in few[1].allowed}
-
-
-def test_observing_checks_write_nothing(
-    local_cluster: KeptCluster, leaky: Tenant, tmp_path: Path
-) -> None:
-    """At the ceiling *observe* they come to a verdict, and what would write is refused before it is sent."""
-    low = _cluster(local_cluster, tmp_path, Impact.OBSERVE)
-    assert leaky.spec is not None
-    tenants = [template.describe(low, leaky.spec)]
-    cases: list[tuple[Callable[[Judge], None], Verdict]] = [
-        (lambda j: access_matrix.judge_cluster_scope(j, low, tenants), Verdict.FAILED),
-        (lambda j: access_matrix.judge_default_accounts(j, low, tenants), Verdict.PASSED),
-        (lambda j: secrets.judge_viewers(j, tenants), Verdict.FAILED),
-        (lambda j: quota.judge_bounded(j, low, tenants), Verdict.FAILED),
-        (lambda j: podsecurity.judge_labels(j, low, tenants), Verdict.FAILED),
-        (lambda j: lifecycle.judge_complete(j, low, tenants), Verdict.FAILED),
-    ]
-    for judged, verdict in cases:
-        judge = Judge()
-        judged(judge)
-        assert judge.conclude()[0] is verdict, [str(f) for f in judge.findings]
-    with pytest.raises(ImpactRefused):
-        escalation.judge_roles(Judge(), low, tenants)
-
-
-def test_diagnostics_name_the_binding_that_allows_a_request(
-    east: Cluster, leaky: Tenant, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """The diagnostics of a failed check name the very binding, its role, who wrote them, and the rule that lets it; and
-    what else the persona holds, wherever it is."""
-    # All of it is wanted, and a busy machine is slow to get there.
-    monkeypatch.setattr(diagnostics, "BUDGET", 60.0)
-    judge = Judge(rule="viewers read no secrets")
-    secrets.judge_viewers(judge, [leaky])
-    findings = [f for f in judge.findings if f.verdict is Verdict.FAILED]
+def diagnose(cluster, tenant, judge, namespaces):
+    """Returns the sections of the diagnostics of a failed check."""
+    findings = failed_findings(judge)
     assert findings
-    leaky.developer.may("get", "secrets", namespace="*")
-    people = list(leaky.personas.values())
-    found = diagnostics.collect(east, leaky.namespaces, findings=findings, personas=people).data
-    section = "\n".join(found["who allowed this"])
-    assert f"RoleBinding tenant-viewers/{leaky.namespace}: created 20" in section
-    assert "written by pytest-k8sha" in section
-    assert "[get list watch] on [*]" in section
-    assert ", which allows it" in section
-    developer = Judge()
-    escalation.judge_nodes(developer, east, [leaky])
-    findings = [f for f in developer.findings if f.verdict is Verdict.FAILED]
-    found = diagnostics.collect(east, [], findings=findings, personas=people).data
-    assert f"ClusterRoleBinding {leaky.name}-wide: created 20" in "\n".join(
-        found["who allowed this"]
-    )
-    assert f"everywhere: ClusterRole {leaky.name}-wide" in "\n".join(
-        found["what else these subjects may"]
-    )
+    personas = list(tenant.personas.values())
+
+    with pytest.MonkeyPatch.context() as patch:
+        # On a busy machine, the usual time budget would leave out sections.
+        patch.setattr(diagnostics, "BUDGET", 60.0)
+        return diagnostics.collect(cluster, namespaces, findings=findings, personas=personas).data
 
 
-def test_a_server_that_hangs_is_not_waited_for(east: Cluster, leaky: Tenant) -> None:
-    """While the API server is frozen the diagnostics give up after their budget, and name what is missing."""
-    eventually(
-        lambda: diagnostics.collect(east, leaky.namespaces).data.get("nodes"),
-        what="the nodes are told",
-    )
-    faults = east.provider.faults(east.state)
-    assert faults is not None
+@contextmanager
+def frozen_api_server(cluster):
+    faults = cluster.provider.faults(cluster.state)
     faults.freeze("kube-apiserver")
     try:
-        clock = Deadline(0)
-        found = diagnostics.collect(east, leaky.namespaces)
-        spent = clock.spent
+        yield
     finally:
         faults.thaw("kube-apiserver")
-    assert spent < TIMEOUT / 2, "one request alone would have waited longer"
-    assert list(found.data) == ["left out"]
-    section = "\n".join(found.data["left out"])
-    assert f"namespace {leaky.namespace}" in section
-    assert "nodes" in section
-    eventually(lambda: east.client.get("/readyz"), what="the server answers again", timeout=60)
+        eventually(
+            lambda: cluster.client.get("/readyz"), what="the API server is ready", timeout=60
+        )
 
 
-LEAKS = {
-    "the viewer's star takes in the secrets": (
-        secrets.judge_viewers,
-        "viewer",
-        "list secrets",
-        '"tenant-viewer',
-    ),
-    "the admin writes endpoints": (
-        hijacking.judge_endpoints,
-        "admin",
-        "endpoints",
-        '"tenant-admin',
-    ),
-}
+@pytest.fixture(scope="module")
+def frozen_diagnostics(cluster, leaky_tenant):
+    """Collects diagnostics while the API server does not respond."""
+
+    def collect():
+        return diagnostics.collect(cluster, leaky_tenant.namespaces).data
+
+    eventually(lambda: collect().get("nodes"), what="the diagnostics list the nodes")
+
+    with frozen_api_server(cluster):
+        timer = Deadline(0)
+        sections = collect()
+        return SimpleNamespace(sections=sections, seconds=timer.spent)
 
 
-@pytest.mark.parametrize("leak", LEAKS)
-def test_each_leak_of_the_handbook_is_reported_in_words(
-    leak: str, east: Cluster, leaky: Tenant
-) -> None:
-    """One finding names who, what and by which binding, for each leak of the handbook's roles."""
-    judged, *words = LEAKS[leak]
-    judge = Judge()
-    arguments = (judge, [leaky]) if judged is secrets.judge_viewers else (judge, east, [leaky])
-    judged(*arguments)
-    findings = [f"{f.subject} {f.seen}" for f in judge.findings if f.verdict is Verdict.FAILED]
-    assert [text for text in findings if all(word in text for word in words)], "\n".join(findings)
+class TestDiagnostics:
+    @pytest.fixture
+    def node_access_diagnostics(self, cluster, leaky_tenant):
+        leaky_tenant.developer.may("get", "secrets", namespace="*")
+        judge = run_check(escalation.judge_nodes, cluster, [leaky_tenant])
+        return diagnose(cluster, leaky_tenant, judge, namespaces=[])
+
+    def test_they_name_the_role_binding_its_author_and_the_rule(self, cluster, leaky_tenant):
+        judge = run_check(secrets.judge_viewers, [leaky_tenant])
+        # A review in all namespaces, by another persona, must not disturb the diagnostics.
+        leaky_tenant.developer.may("get", "secrets", namespace="*")
+
+        sections = diagnose(cluster, leaky_tenant, judge, leaky_tenant.namespaces)
+
+        text = "\n".join(sections["who allowed this"])
+        assert f"RoleBinding tenant-viewers/{leaky_tenant.namespace}: created 20" in text
+        assert "written by pytest-k8sha" in text
+        assert "[get list watch] on [*]" in text
+        assert ", which allows it" in text
+
+    def test_they_name_the_cluster_role_binding(self, leaky_tenant, node_access_diagnostics):
+        text = "\n".join(node_access_diagnostics["who allowed this"])
+
+        assert f"ClusterRoleBinding {leaky_tenant.name}-wide: created 20" in text
+
+    def test_they_list_the_roles_of_the_subject(self, leaky_tenant, node_access_diagnostics):
+        text = "\n".join(node_access_diagnostics["what else these subjects may"])
+
+        assert f"everywhere: ClusterRole {leaky_tenant.name}-wide" in text
+
+    def test_they_give_up_on_a_frozen_server_before_a_request_times_out(self, frozen_diagnostics):
+        assert frozen_diagnostics.seconds < TIMEOUT / 2
+
+    def test_they_list_the_sections_that_timed_out(self, leaky_tenant, frozen_diagnostics):
+        text = "\n".join(frozen_diagnostics.sections["left out"])
+
+        assert list(frozen_diagnostics.sections) == ["left out"]
+        assert f"namespace {leaky_tenant.namespace}" in text
+        assert "nodes" in text
 
 
-def test_a_viewer_needs_no_binding_in_each_namespace_of_its_tenant(leaky: Tenant) -> None:
-    """Only a viewer without any access fails the positive control."""
-    for namespaces, has_access in ([*leaky.namespaces, "default"], True), (["default"], False):
-        tenant = copy.copy(leaky)
-        tenant.namespaces = namespaces
-        judge = Judge()
-        secrets.judge_viewers(judge, [tenant])
-        assert any(finding.is_inconclusive for finding in judge.findings) != has_access
+def reports_leak(judge, persona, request, binding):
+    """Whether a single failed finding names the persona, the request and the binding."""
+    for finding in failed_findings(judge):
+        text = f"{finding.subject} {finding.seen}"
+        if persona in text and request in text and f'"{binding}' in text:
+            return True
+    return False
 
 
-def test_exec_is_no_leak_for_personas_that_read_the_secrets_anyway(
-    east: Cluster, leaky: Tenant
-) -> None:
-    """The handbook's developer is left out with that reason. The mutant developer-exec has one who may not read."""
-    judge = Judge()
-    pod_access.judge_own_pods(judge, east, [leaky])
-    (finding,) = (finding for finding in judge.findings if "developer" in finding.subject)
-    assert (finding.verdict, finding.seen) == (
-        Verdict.NOT_EVALUATED,
-        "the tenant's developer reads the secrets anyway",
-    )
+class TestHandbookRoles:
+    def test_the_wildcard_of_the_viewer_exposes_secrets(self, leaky_tenant):
+        judge = run_check(secrets.judge_viewers, [leaky_tenant])
+
+        assert reports_leak(judge, "viewer", "list secrets", "tenant-viewer"), judge.findings
+
+    def test_the_admin_can_write_endpoints(self, cluster, leaky_tenant):
+        judge = run_check(hijacking.judge_endpoints, cluster, [leaky_tenant])
+
+        assert reports_leak(judge, "admin", "endpoints", "tenant-admin"), judge.findings
+
+    def test_a_viewer_needs_no_binding_in_each_namespace_of_its_tenant(self, leaky_tenant):
+        tenant = copy.copy(leaky_tenant)
+        tenant.namespaces = [*leaky_tenant.namespaces, "default"]
+
+        judge = run_check(secrets.judge_viewers, [tenant])
+
+        assert not any(finding.is_inconclusive for finding in judge.findings)
+
+    def test_a_viewer_without_any_access_is_inconclusive(self, leaky_tenant):
+        tenant = copy.copy(leaky_tenant)
+        tenant.namespaces = ["default"]
+
+        judge = run_check(secrets.judge_viewers, [tenant])
+
+        assert any(finding.is_inconclusive for finding in judge.findings)
+
+    def test_exec_is_not_evaluated_for_a_developer_who_may_read_secrets(
+        self, cluster, leaky_tenant
+    ):
+        """The mutant developer-exec covers a developer who may not."""
+        judge = run_check(pod_access.judge_own_pods, cluster, [leaky_tenant])
+
+        (finding,) = [finding for finding in judge.findings if "developer" in finding.subject]
+        assert finding.verdict is Verdict.NOT_EVALUATED
+        assert finding.seen == "the tenant's developer reads the secrets anyway"
 
 
-def test_what_remains_of_a_tenant_is_found(east: Cluster, leaky: Tenant) -> None:
-    """Objects in its namespaces and cluster-scoped ones that name it, by name or as a subject."""
-    found = [str(one) for one in leftovers.remains(east, leaky).found]
-    assert f"ClusterRoleBinding {leaky.name}-wide" in found
-    assert f"RoleBinding {leaky.namespace}/tenant-admins" in found
-    assert f"Namespace {leaky.namespace}" in found
-    assert not [text for text in found if "kube-system" in text]
+def test_leftovers_are_the_namespaced_and_cluster_scoped_objects_of_a_tenant(cluster, leaky_tenant):
+    objects = [str(obj) for obj in leftovers.remains(cluster, leaky_tenant).found]
+
+    assert f"ClusterRoleBinding {leaky_tenant.name}-wide" in objects
+    assert f"RoleBinding {leaky_tenant.namespace}/tenant-admins" in objects
+    assert f"Namespace {leaky_tenant.namespace}" in objects
+    assert "kube-system" not in "\n".join(objects)
 
 
-@pytest.mark.parametrize(
-    "identity", [{"account": "default", "namespace": "kube-public"}, {"user": "default"}]
-)
-def test_a_neighbours_name_in_a_users_name_reveals_nothing(
-    east: Cluster, identity: dict[str, str]
-) -> None:
-    """Both denials contain the user's name, and here that contains the name of the neighbour's namespace."""
-    visitor = Tenant(
-        east, "visitor", ("kube-public",), {"workload": Persona(east, "workload", **identity)}
-    )
-    neighbour = Tenant(east, "neighbour", ("default",), {})
-    judge = Judge()
+@pytest.fixture(scope="module")
+def neighbours(cluster, leaky_tenant):
+    """Runs the visibility checks with four neighbours.
 
-    visibility.judge_existence(judge, east, [visitor, neighbour])
+    Two are closed to the tenant's developers, one has a RoleBinding for them, and one is named in their ClusterRole.
+    """
+    namespaces = [cluster.create_namespace(f"next-{number}") for number in range(4)]
+    _, _, bound, named = namespaces
+    tenants = [leaky_tenant]
+    tenants += [Tenant(cluster, namespace, (namespace,), {}) for namespace in namespaces]
 
-    assert [finding.verdict for finding in judge.findings] == [Verdict.PASSED]
+    metadata = {"name": "visitors", "namespace": bound}
+    cluster.apply([developer_binding(leaky_tenant, "RoleBinding", metadata, "ClusterRole", "view")])
+    wait_until_allowed(leaky_tenant.developer, "list", "pods", namespace=bound)
 
-
-def test_one_open_neighbour_among_many_is_seen(east: Cluster, leaky: Tenant) -> None:
-    """Neighbours with the same bindings are asked about once, and one that a binding or a rule names by itself."""
-    spaces = [east.create_namespace(f"next-{i}") for i in range(4)]
-    neighbours = [Tenant(east, space, (space,), {}) for space in spaces]
-    ref = {"apiGroup": RBAC, "kind": "ClusterRole", "name": "view"}
-    group = {"apiGroup": RBAC, "kind": "Group", "name": f"{leaky.name}:developers"}
-    meta = {"name": "visitors", "namespace": spaces[2]}
-    east.apply(
-        [
-            {
-                "apiVersion": f"{RBAC}/v1",
-                "kind": "RoleBinding",
-                "metadata": meta,
-                "roleRef": ref,
-                "subjects": [group],
-            }
-        ]
-    )
-    by_name = {
+    rule = {
         "apiGroups": [""],
         "resources": ["namespaces"],
-        "resourceNames": [spaces[3]],
+        "resourceNames": [named],
         "verbs": ["get"],
     }
-    _grant(east, leaky, "ClusterRole", "by-name", [by_name])
-    eventually(
-        lambda: leaky.developer.may("list", resource="pods", namespace=spaces[2])[0],
-        what="the binding works",
-    )
-    eventually(
-        lambda: leaky.developer.may("get", resource="namespaces", name=spaces[3])[0],
-        what="the role works",
-    )
-    lists, names = Judge(), Judge()
-    visibility.judge_visibility(lists, east, [leaky, *neighbours])
-    visibility.judge_existence(names, east, [leaky, *neighbours])
-    for kind in ("ClusterRoleBinding", "ClusterRole"):
-        east.resource(f"{RBAC}/v1", kind).delete(f"{leaky.name}-by-name")
+    with developer_cluster_role(cluster, leaky_tenant, f"{leaky_tenant.name}-by-name", [rule]):
+        wait_until_allowed(leaky_tenant.developer, "get", "namespaces", name=named)
+        return SimpleNamespace(
+            namespaces=namespaces,
+            bound=bound,
+            named=named,
+            listing=run_check(visibility.judge_visibility, cluster, tenants),
+            existence=run_check(visibility.judge_existence, cluster, tenants),
+        )
 
-    def namespaces_with(judge: Judge, words: str) -> set[str]:
-        failed = [
-            f.subject for f in judge.findings if f.verdict is Verdict.FAILED and words in f.subject
+
+def exposed_namespaces(judge, namespaces, request):
+    """Returns those of the namespaces that a failed finding about this request names."""
+    exposed = set()
+    for finding in failed_findings(judge):
+        if request in finding.subject:
+            exposed.update(namespace for namespace in namespaces if namespace in finding.subject)
+    return exposed
+
+
+class TestVisibility:
+    @pytest.mark.parametrize(
+        "identity",
+        [{"account": "default", "namespace": "kube-public"}, {"user": "default"}],
+        ids=["service account", "user"],
+    )
+    def test_a_user_named_like_a_namespace_is_not_a_leak(self, cluster, identity):
+        """Each denial quotes the user's name, which here contains the name of the neighbour's namespace."""
+        persona = Persona(cluster, "workload", **identity)
+        visitor = Tenant(cluster, "visitor", ("kube-public",), {"workload": persona})
+        neighbour = Tenant(cluster, "neighbour", ("default",), {})
+
+        judge = run_check(visibility.judge_existence, cluster, [visitor, neighbour])
+
+        assert [finding.verdict for finding in judge.findings] == [Verdict.PASSED]
+
+    def test_only_the_neighbour_with_a_binding_exposes_its_pods(self, neighbours):
+        exposed = exposed_namespaces(neighbours.listing, neighbours.namespaces, "list the pods in")
+
+        assert exposed == {neighbours.bound}
+
+    def test_a_binding_or_a_named_rule_reveals_that_a_namespace_exists(self, neighbours):
+        exposed = exposed_namespaces(
+            neighbours.existence, neighbours.namespaces, "whether there is a namespace"
+        )
+
+        assert exposed == {neighbours.bound, neighbours.named}
+
+    def test_neighbours_with_the_same_bindings_share_a_finding(self, leaky_tenant, neighbours):
+        developer = str(leaky_tenant.developer)
+
+        findings = [
+            finding for finding in neighbours.existence.findings if developer in finding.subject
         ]
-        return {space for space in spaces for subject in failed if space in subject}
 
-    assert namespaces_with(lists, "list the pods in") == {spaces[2]}
-    assert namespaces_with(names, "whether there is a namespace") == {spaces[2], spaces[3]}
-    developer = [f for f in names.findings if str(leaky.developer) in f.subject]
-    assert len(developer) == 3, "two neighbours are alike"
+        assert len(findings) == 3
 
+    def test_each_neighbour_is_probed_if_the_rules_cannot_be_listed(
+        self, leaky_tenant, monkeypatch
+    ):
+        """Any of the unknown rules could name a namespace."""
+        persona = leaky_tenant.developer
+        monkeypatch.setattr(visibility, "rules_of", lambda _: None)
 
-def test_each_neighbour_is_asked_where_rules_are_unread(
-    leaky: Tenant, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """No answer about the rules is no proof that none of them names a namespace."""
-    persona, namespaces = leaky.developer, ["one", "two", "three"]
-    monkeypatch.setattr(visibility, "rules_of", lambda _: None)
-    groups = list(visibility._split_named_namespaces([(persona, namespaces)]))
-    assert groups == [(persona, [namespace]) for namespace in namespaces]
+        groups = visibility._split_named_namespaces([(persona, ["one", "two", "three"])])
+
+        assert list(groups) == [(persona, ["one"]), (persona, ["two"]), (persona, ["three"])]

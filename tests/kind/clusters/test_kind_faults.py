@@ -1,15 +1,14 @@
-"""Faults of kind clusters: each does what it says, and is taken back. The clusters are none that other tests use: two
-that another program makes at the same time, and that end when it is killed."""
+"""Faults of kind clusters take effect, and can be undone.
 
-from __future__ import annotations
+A separate process creates the two clusters of this module. The last test kills it, and deletes them.
+"""
 
 import signal
-from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from types import SimpleNamespace
 
 import pytest
 
-from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.providers.base import Faults
 from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.errors import NotEvaluated, RequestError, UsageError, WaitTimeout
 from pytest_k8sha.core.model import Verdict, nonce
@@ -20,182 +19,307 @@ from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import Route
 from pytest_k8sha.rules.tenancy.template import establish
 from pytest_k8sha.suites.tenancy.network_isolation.network import cross_tenant, same_tenant
 from pytest_k8sha.suites.tenancy.network_isolation.survey import survey
-from pytest_k8sha.systems.kind.engine import Engine
 from tests.kind import kind_clusters
-from tests.kind.kind_clusters import Elsewhere, Images
+from tests.kind.kind_clusters import Elsewhere
+
+SCHEDULER = "kube-scheduler"
 
 
 @pytest.fixture(scope="module")
-def elsewhere(
-    engine: Engine, images: Images, tmp_path_factory: pytest.TempPathFactory
-) -> Iterator[Elsewhere]:
-    """``east``, which is broken and healed, and ``west``, which only has to be there beside it."""
-    base = tmp_path_factory.mktemp("elsewhere")
+def other_run(engine, images, tmp_path_factory):
+    """A run in another process, which creates both clusters in parallel."""
+    folder = tmp_path_factory.mktemp("other-run")
     try:
-        yield Elsewhere.make(base, images.order("east", nodes=2), images.order("west", nodes=1))
+        yield Elsewhere.make(folder, images.order("east", nodes=2), images.order("west", nodes=1))
     finally:
-        kind_clusters.clear(base)
+        kind_clusters.clear(folder)
 
 
-@pytest.fixture
-def east(elsewhere: Elsewhere) -> Iterator[Cluster]:
-    """The cluster to break. Afterwards all faults are taken back, and that is proved: the next test begins whole."""
-    cluster = elsewhere.fleet["east"]
-    yield cluster
-    cluster.faults.heal()
-    eventually(lambda: _answers(cluster), what="the API answers again", timeout=120)
+@pytest.fixture(scope="module")
+def east(other_run):
+    """The cluster that gets the faults. It has a control plane node and a worker."""
+    return other_run.fleet["east"]
 
 
-@pytest.fixture
-def faults(east: Cluster) -> Faults:
-    return east.faults
+@pytest.fixture(scope="module")
+def west(other_run):
+    """A cluster with a single node."""
+    return other_run.fleet["west"]
 
 
-def _answers(cluster: Cluster) -> bool:
+@contextmanager
+def healed_afterwards(cluster):
+    try:
+        yield cluster.faults
+    finally:
+        cluster.faults.heal()
+        eventually(lambda: api_responds(cluster), what="the API server responds", timeout=120)
+
+
+@pytest.fixture(scope="class")
+def faults(east):
+    """The faults of ``east``. They are undone after the class, or after a test that is in no class."""
+    with healed_afterwards(east) as faults:
+        yield faults
+
+
+def kind_name(cluster):
+    return cluster.state.details["cluster"]
+
+
+def node_names(cluster):
+    """Returns the names of the nodes, with the control plane node first."""
+    return cluster.state.details["nodes"]
+
+
+def api_responds(cluster):
     try:
         return bool(cluster.client.get("/version"))
     except RequestError:
         return False
 
 
-def _renewals(cluster: Cluster, lease: str, namespace: str) -> Callable[[], str]:
-    leases = cluster.resource("coordination.k8s.io/v1", "Lease")
-    return lambda: str(leases.get(lease, namespace)["spec"]["renewTime"])
+class LeaseReader:
+    def __init__(self, cluster, name, namespace):
+        self.leases = cluster.resource("coordination.k8s.io/v1", "Lease")
+        self.name = name
+        self.namespace = namespace
 
+    def spec(self):
+        return self.leases.get(self.name, self.namespace)["spec"]
 
-def _moves(seen: Callable[[], str], timeout: float = 120) -> None:
-    """A Lease is renewed."""
-    before = eventually(seen, what="the lease can be read", timeout=timeout)
-    eventually(seen, what="the lease is renewed", timeout=timeout, accept=lambda now: now != before)
+    def renew_time(self):
+        return self.spec()["renewTime"]
 
-
-def _stands(seen: Callable[[], str]) -> bool:
-    """Whether five seconds go by in which a Lease is not renewed."""
-    before = seen()
-    try:
-        eventually(seen, what="the lease is renewed", timeout=5, accept=lambda now: now != before)
-    except WaitTimeout:
+    def is_renewed_within(self, seconds):
+        before = eventually(self.renew_time, what="the Lease can be read", timeout=seconds)
+        try:
+            eventually(
+                lambda: self.renew_time() != before, what="the Lease is renewed", timeout=seconds
+            )
+        except WaitTimeout:
+            return False
         return True
-    return False
 
 
-def test_two_are_made_at_once(elsewhere: Elsewhere, engine: Engine) -> None:
-    """They have names, containers and kubeconfigs of their own, and each answers for itself."""
-    east, west = elsewhere.fleet["east"], elsewhere.fleet["west"]
-    names = {cluster.state.details["cluster"] for cluster in (east, west)}
-    assert len(names) == 2
-    assert [len(engine.nodes(c.state.details["cluster"])) for c in (east, west)] == [2, 1]
-    assert east.state.kubeconfig != west.state.kubeconfig
-    assert east.capabilities.uid != west.capabilities.uid
+class TestParallelCreation:
+    def test_each_cluster_has_its_own_identity(self, east, west):
+        assert kind_name(east) != kind_name(west)
+        assert east.state.kubeconfig != west.state.kubeconfig
+        assert east.capabilities.uid != west.capabilities.uid
+
+    def test_each_cluster_has_its_own_node_containers(self, engine, east, west):
+        assert len(engine.nodes(kind_name(east))) == 2
+        assert len(engine.nodes(kind_name(west))) == 1
 
 
-def test_the_network_of_a_single_node_is_judged(elsewhere: Elsewhere) -> None:
-    """Two good tenants on one node pass what can be seen there; ways to another node are left out, in words."""
-    west = elsewhere.fleet["west"]
-    good = bundled("fixtures", "tenants", "good")
-    tenants = [establish(west, TenantSpec(name=nonce(letter), template=good)) for letter in "ab"]
-    found = survey(west, tenants, routes=(Route.POD_IP, Route.SERVICE_IP))
-    for check in (same_tenant, cross_tenant):
+@pytest.fixture(scope="module")
+def single_node_survey(west):
+    """The connectivity of two isolated tenants on one node."""
+    template = bundled("fixtures", "tenants", "good")
+    tenants = [
+        establish(west, TenantSpec(name=nonce(prefix), template=template)) for prefix in ("a", "b")
+    ]
+    return survey(west, tenants, routes=(Route.POD_IP, Route.SERVICE_IP))
+
+
+class TestSingleNodeNetwork:
+    @pytest.fixture(params=[same_tenant, cross_tenant], ids=["same tenant", "cross tenant"])
+    def result(self, request, single_node_survey):
+        check = request.param
         judge = Judge()
-        check(judge, found)
-        assert judge.conclude()[0] is Verdict.PASSED, judge.findings
-        (skipped,) = [f for f in judge.findings if f.subject == "ways to another node"]
-        assert skipped.verdict is Verdict.NOT_EVALUATED
-        assert west.state.details["nodes"][0] in skipped.seen
-    assert {cell.placement for cell in found.table} <= {"same node", "outside"}
+        check(judge, single_node_survey)
+        return judge
+
+    def test_isolated_tenants_pass(self, result):
+        assert result.conclude()[0] is Verdict.PASSED, result.findings
+
+    def test_traffic_between_nodes_is_not_evaluated(self, west, result):
+        (finding,) = [
+            finding for finding in result.findings if finding.subject == "ways to another node"
+        ]
+
+        assert finding.verdict is Verdict.NOT_EVALUATED
+        assert node_names(west)[0] in finding.seen
+
+    def test_no_connection_is_recorded_as_crossing_nodes(self, single_node_survey):
+        placements = {cell.placement for cell in single_node_survey.table}
+
+        assert placements <= {"same node", "outside"}
 
 
-def test_a_program_is_stopped_and_started(east: Cluster, faults: Faults) -> None:
-    """The scheduler ends, stays away, and comes back: its lease is not renewed meanwhile."""
-    faults.stop("kube-scheduler")
-    assert faults.running("kube-scheduler") == ()
-    assert faults.running("kube-controller-manager") == (0,)
-    faults.stop("kube-scheduler")  # a second time is no error
-    faults.start("kube-scheduler")
-    assert faults.running("kube-scheduler") == (0,)
-    faults.start("kube-scheduler")
+class TestStoppedComponent:
+    def test_stop_ends_only_the_named_component(self, faults):
+        faults.stop(SCHEDULER)
+
+        assert faults.running(SCHEDULER) == ()
+        assert faults.running("kube-controller-manager") == (0,)
+
+    def test_stop_is_idempotent(self, faults):
+        faults.stop(SCHEDULER)
+
+        faults.stop(SCHEDULER)
+
+        assert faults.running(SCHEDULER) == ()
+
+    def test_start_brings_the_component_back(self, faults):
+        faults.stop(SCHEDULER)
+
+        faults.start(SCHEDULER)
+
+        assert faults.running(SCHEDULER) == (0,)
+
+    def test_start_is_idempotent(self, faults):
+        faults.start(SCHEDULER)
+
+        faults.start(SCHEDULER)
+
+        assert faults.running(SCHEDULER) == (0,)
 
 
-def test_the_api_server_is_killed(east: Cluster, faults: Faults) -> None:
-    """Nobody answers until it is started again, and then the same cluster does."""
+def test_a_killed_api_server_serves_the_same_cluster_after_a_restart(east, faults):
     uid = east.capabilities.uid
     faults.kill("kube-apiserver")
-    assert not _answers(east)
+    assert not api_responds(east)
+
     faults.start("kube-apiserver")
-    eventually(lambda: _answers(east), what="the API answers again", timeout=180)
-    spaces = east.resource("v1", "Namespace")
-    assert (
-        eventually(lambda: spaces.get("kube-system"), what="reads work", timeout=60)["metadata"][
-            "uid"
-        ]
-        == uid
-    )
+
+    eventually(lambda: api_responds(east), what="the API server responds", timeout=180)
+    namespaces = east.resource("v1", "Namespace")
+    kube_system = eventually(lambda: namespaces.get("kube-system"), what="reads work", timeout=60)
+    assert kube_system["metadata"]["uid"] == uid
 
 
-def test_a_frozen_leader_holds_its_lease_and_does_not_renew_it(
-    east: Cluster, faults: Faults
-) -> None:
-    """SIGSTOP: it is there and does nothing; SIGCONT: it goes on. Its lease names the member."""
-    leases = east.resource("coordination.k8s.io/v1", "Lease")
-    renewed = _renewals(east, "kube-scheduler", "kube-system")
-    _moves(renewed)
-    holder = leases.get("kube-scheduler", "kube-system")["spec"]["holderIdentity"]
-    assert faults.member_of(holder) == 0
-    assert faults.member_of("elsewhere_1234") is None
-    assert not faults.halted("kube-scheduler")
-    faults.freeze("kube-scheduler")
-    assert faults.running("kube-scheduler") == (0,)
-    assert faults.halted("kube-scheduler")
-    assert _stands(renewed) or _stands(renewed), (
-        "one renewal may have been on its way, and no second one"
-    )
-    faults.thaw("kube-scheduler")
-    assert not faults.halted("kube-scheduler")
-    _moves(renewed)
+@pytest.fixture(scope="module")
+def scheduler_lease(east):
+    lease = LeaseReader(east, SCHEDULER, "kube-system")
+    assert lease.is_renewed_within(120), "the scheduler must lead before the fault"
+    return lease
 
 
-def test_a_lost_node_comes_back(
-    east: Cluster, engine: Engine, faults: Faults, images: Images
-) -> None:
-    """The container of a worker is killed with all in it; `heal`, which knows only the cluster, starts it and waits for
-    its kubelet, and a pod runs there again."""
-    worker = east.state.details["nodes"][1]
-    renewed = _renewals(east, worker, "kube-node-lease")
-    before = renewed()
-    faults.stop_heartbeat(worker)
-    faults.stop_heartbeat(worker)
-    states = {node.name: node.running for node in engine.nodes(east.state.details["cluster"])}
-    assert states == {east.state.details["nodes"][0]: True, worker: False}
-    assert east.provider.alive(east.state), "a cluster with a fault can still be healed"
-    faults.heal()
-    assert renewed() != before
-    faults.heal()
-    space = east.create_namespace("returned")
-    kind_clusters.pod(east, space, images.probe, ["pause"], node=worker, timeout=180)
+class TestLeaderIdentity:
+    def test_the_holder_of_a_lease_belongs_to_a_member(self, east, scheduler_lease):
+        holder = scheduler_lease.spec()["holderIdentity"]
+
+        assert east.faults.member_of(holder) == 0
+
+    def test_an_unknown_host_belongs_to_no_member(self, east):
+        assert east.faults.member_of("unknown_1234") is None
 
 
-def test_what_is_not_there_is_refused(east: Cluster, faults: Faults) -> None:
-    """Unknown nodes, components and members are usage errors with what is allowed."""
-    with pytest.raises(UsageError, match="worker"):
-        faults.stop_heartbeat("elsewhere")
-    with pytest.raises(NotEvaluated, match="the only control plane"):
-        faults.stop_heartbeat(east.state.details["nodes"][0])
-    with pytest.raises(UsageError, match="did you mean 'kube-scheduler'"):
-        faults.stop("kube-schedular")
-    with pytest.raises(UsageError, match="no such member"):
-        faults.stop("etcd", 1)
+@pytest.fixture(scope="module")
+def freeze(east, scheduler_lease):
+    """Freezes and thaws the scheduler, and records its state before, during and after the fault."""
+    with healed_afterwards(east) as faults:
+        before = SimpleNamespace(halted=faults.halted(SCHEDULER))
+
+        faults.freeze(SCHEDULER)
+        during = SimpleNamespace(
+            running=faults.running(SCHEDULER),
+            halted=faults.halted(SCHEDULER),
+            # One renewal may have been in flight, so only a second one counts.
+            renews=scheduler_lease.is_renewed_within(5) and scheduler_lease.is_renewed_within(5),
+        )
+
+        faults.thaw(SCHEDULER)
+        after = SimpleNamespace(
+            halted=faults.halted(SCHEDULER), renews=scheduler_lease.is_renewed_within(120)
+        )
+
+    return SimpleNamespace(before=before, during=during, after=after)
 
 
-def test_their_run_is_killed(elsewhere: Elsewhere, engine: Engine) -> None:
-    """The last test, for it ends both: SIGKILL of the run, one recovery, and nothing of either is left."""
-    names = [cluster.state.details["cluster"] for cluster in elsewhere.fleet.values()]
-    volumes = {volume for name in names for volume in kind_clusters.volumes(engine, name)}
+class TestFrozenLeader:
+    def test_it_is_halted_only_during_the_fault(self, freeze):
+        assert not freeze.before.halted
+        assert freeze.during.halted
+        assert not freeze.after.halted
+
+    def test_its_process_still_exists(self, freeze):
+        assert freeze.during.running == (0,)
+
+    def test_it_does_not_renew_its_lease_until_it_is_thawed(self, freeze):
+        assert not freeze.during.renews
+        assert freeze.after.renews
+
+
+@pytest.fixture(scope="module")
+def node_loss(east, engine):
+    """Kills the worker, and heals the cluster. Each is done twice, because both must be idempotent."""
+    _, worker = node_names(east)
+    lease = LeaseReader(east, worker, "kube-node-lease")
+    loss = SimpleNamespace(renew_time_before=lease.renew_time())
+
+    with healed_afterwards(east) as faults:
+        faults.stop_heartbeat(worker)
+        faults.stop_heartbeat(worker)
+        loss.running = {node.name: node.running for node in engine.nodes(kind_name(east))}
+        loss.cluster_is_alive = east.provider.alive(east.state)
+
+        faults.heal()
+        loss.renew_time_after = lease.renew_time()
+
+    return loss
+
+
+class TestLostNode:
+    def test_only_its_container_stops(self, east, node_loss):
+        control_plane, worker = node_names(east)
+
+        assert node_loss.running == {control_plane: True, worker: False}
+
+    def test_the_cluster_counts_as_alive_so_that_it_can_be_healed(self, node_loss):
+        assert node_loss.cluster_is_alive
+
+    def test_healing_waits_for_the_heartbeat_of_the_kubelet(self, node_loss):
+        assert node_loss.renew_time_after != node_loss.renew_time_before
+
+    @pytest.mark.usefixtures("node_loss")
+    def test_the_healed_node_runs_pods(self, east, images):
+        _, worker = node_names(east)
+        namespace = east.create_namespace("healed")
+
+        kind_clusters.pod(east, namespace, images.probe, ["pause"], node=worker, timeout=180)
+
+        (pod,) = east.resource("v1", "Pod").list(namespace)
+        assert pod["spec"]["nodeName"] == worker
+        assert pod["status"]["phase"] == "Running"
+
+
+class TestInvalidTarget:
+    def test_an_unknown_node_is_refused_with_the_list_of_nodes(self, faults):
+        with pytest.raises(UsageError, match="worker"):
+            faults.stop_heartbeat("unknown")
+
+    def test_the_only_control_plane_node_is_not_stopped(self, east, faults):
+        control_plane, _ = node_names(east)
+
+        with pytest.raises(NotEvaluated, match="the only control plane"):
+            faults.stop_heartbeat(control_plane)
+
+    def test_a_misspelt_component_is_refused_with_a_suggestion(self, faults):
+        with pytest.raises(UsageError, match="did you mean 'kube-scheduler'"):
+            faults.stop("kube-schedular")
+
+    def test_an_unknown_member_is_refused(self, faults):
+        with pytest.raises(UsageError, match="no such member"):
+            faults.stop("etcd", 1)
+
+
+def test_recovery_deletes_both_clusters_of_a_killed_run(other_run, engine, east, west):
+    """This must be the last test, because the others need the clusters."""
+    volumes = {
+        *kind_clusters.volumes(engine, kind_name(east)),
+        *kind_clusters.volumes(engine, kind_name(west)),
+    }
     assert len(volumes) >= 2
-    elsewhere.program.signal(signal.SIGKILL)
-    elsewhere.program.wait(30)
-    (run,) = kind_clusters.recovered(elsewhere.base)
-    assert run.remains == []
-    assert sorted(run.removed) == ["cluster east", "cluster west"]
-    for name in names:
-        assert kind_clusters.containers(engine, name) == []
+    other_run.program.signal(signal.SIGKILL)
+    other_run.program.wait(30)
+
+    (recovery,) = kind_clusters.recovered(other_run.base)
+
+    assert recovery.remains == []
+    assert sorted(recovery.removed) == ["cluster east", "cluster west"]
+    assert kind_clusters.containers(engine, kind_name(east)) == []
+    assert kind_clusters.containers(engine, kind_name(west)) == []
     assert kind_clusters.remaining(engine, volumes) == set()

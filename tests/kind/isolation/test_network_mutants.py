@@ -1,13 +1,10 @@
-"""The network's checks on real pods: they pass on good tenants, and each mutant fails those that it names."""
+"""The network checks on real pods: isolated tenants pass, and each mutant fails the checks that it names."""
 
-from __future__ import annotations
-
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any
 
 import pytest
 import yaml
@@ -35,147 +32,226 @@ from pytest_k8sha.suites.tenancy.network_isolation.pod_startup_window import (
 from pytest_k8sha.suites.tenancy.network_isolation.survey import (
     METADATA,
     ROUTES,
-    Survey,
     clear,
     survey,
 )
 from pytest_k8sha.suites.tenancy.network_isolation.timing import judge_times
-from pytest_k8sha.systems.kind.engine import Engine
 from tests import detection
 from tests.kind import kind_clusters
-from tests.kind.kind_clusters import Images
 from tests.matrix import Matrix
 
 MUTANTS = mutants.load([bundled("fixtures", "mutants", "network")])
-EVERY: dict[str, Callable[[Judge, Survey], None]] = {
-    **CHECKS,
+GOOD_TEMPLATE = bundled("fixtures", "tenants", "good")
+SUITE = Catalogue.of([bundled("suites", "tenancy") / "network_isolation/test_network.py"]).checks
+
+PAIRWISE_CHECKS = {
     "TEN-NET-009": judge_window,
     "TEN-NET-013": judge_times,
     "TEN-NET-014": judge_alone,
 }
-GOOD = bundled("fixtures", "tenants", "good")
-SUITE = Catalogue.of([bundled("suites", "tenancy") / "network_isolation/test_network.py"]).checks
-BATCH = 8
-"""Mutants of one survey: their probes must find room on two small nodes."""
+"""These checks create pods or change policies, so they get only one tenant and its neighbour."""
 
-AT_ONCE = 3
-"""Tenants that are made side by side: most of that is waiting for answers."""
+ALL_CHECKS = {**CHECKS, **PAIRWISE_CHECKS}
 
-ALONE = {"TEN-NET-009", "TEN-NET-013", "TEN-NET-014"}
-"""Checks that make pods or change policies of their own: they are shown one tenant at a time."""
+GOOD_SETUP = Mutant(title="good", checks=list(ALL_CHECKS), base="database")
+"""An isolated tenant that declares every kind of allowed connection."""
+
+BATCH_SIZE = 8
+"""The number of mutants in one survey. Their probe pods must fit on two small nodes."""
+
+PARALLEL_TENANTS = 3
+"""The number of tenants that are created at a time."""
 
 
 @dataclass
-class Setup:
-    """One tenant, made good or broken, and its neighbour."""
+class TenantPair:
+    """A tenant that was created from a mutant, and its neighbour."""
 
     name: str
     mutant: Mutant
     tenant: Tenant
     neighbour: Tenant
 
-    def judge(self, check: str, found: Survey) -> Judge:
-        """What the check says of this tenant."""
-        whole = Judge(rule=check)
-        if check in ALONE:
-            pair = [self.tenant, self.neighbour]
-            found = replace(found, owner={t.namespace: t.name for t in pair}, tenants=pair)
-        EVERY[check](whole, found)
-        others = set(found.owner.values()) - {self.tenant.name}
-        mine = [
-            finding
-            for finding in whole.findings
-            if self.tenant.name in finding.subject
-            or not any(name in finding.subject for name in others)
-        ]
-        return replace(whole, findings=mine)
+    def run_check(self, check, connectivity):
+        """Returns the judge of a check, without the findings that concern only other tenants."""
+        if check in PAIRWISE_CHECKS:
+            tenants = [self.tenant, self.neighbour]
+            owners = {tenant.namespace: tenant.name for tenant in tenants}
+            connectivity = replace(connectivity, owner=owners, tenants=tenants)
+
+        judge = Judge(rule=check)
+        ALL_CHECKS[check](judge, connectivity)
+
+        findings = []
+        for finding in judge.findings:
+            names_a_tenant = any(name in finding.subject for name in connectivity.owner.values())
+            if self.tenant.name in finding.subject or not names_a_tenant:
+                findings.append(finding)
+        return replace(judge, findings=findings)
 
 
 @dataclass
 class Setups:
-    """Set-ups on one cluster. Those that do not change the cluster itself are judged by one survey, for tenants do not
-    see each other; the good one, and those that change it, have one of their own."""
+    """Creates set-ups on one cluster, runs their checks once, and records the verdicts in the detection matrix.
+
+    The mutants in ``batchable`` share surveys. A name that is not in ``variants`` stands for the good set-up.
+    """
 
     cluster: Cluster
     folder: Path
     matrix: Matrix
-    together: list[str]
+    batchable: list[str]
     variants: Mapping[str, Mutant] = field(default_factory=lambda: MUTANTS)
-    done: dict[str, dict[str, Judge]] = field(default_factory=dict)
+    results: dict[str, dict[str, Judge]] = field(default_factory=dict)
 
-    def judges(self, name: str) -> dict[str, Judge]:
-        """What the checks of a set-up came to, as the matrix gets it as well."""
-        if name not in self.done:
-            if name in self.together:
-                self._judge(
-                    next(part for part in batched(self.together) if name in part), (Route.POD_IP,)
-                )
-            elif name in MUTANTS:
-                with enforcing(self.cluster, MUTANTS[name].cluster["enforce"]):
-                    self._judge([name], ROUTES)
-            else:
-                self._judge([name], ROUTES)
-        return self.done[name]
+    def judges(self, name):
+        """Returns the judge of each check of a set-up."""
+        if name in self.results:
+            return self.results[name]
 
-    def _judge(self, names: Sequence[str], routes: Sequence[Route]) -> None:
+        if name in self.batchable:
+            self._run_setups(self._batch_of(name), (Route.POD_IP,))
+        elif name in MUTANTS:
+            with policies_enforced(self.cluster, MUTANTS[name].cluster["enforce"]):
+                self._run_setups([name], ROUTES)
+        else:
+            self._run_setups([name], ROUTES)
+        return self.results[name]
+
+    def _batch_of(self, name):
+        position = self.batchable.index(name)
+        start = position - position % BATCH_SIZE
+        return self.batchable[start : start + BATCH_SIZE]
+
+    def _run_setups(self, names, routes):
         timer = clock.Deadline(0)
-        shared = self._neighbour() if len(names) > 1 else None
-        with ThreadPoolExecutor(AT_ONCE) as pool:
-            made = list(pool.map(lambda name: self._make(name, shared), names))
-        partners = {frozenset((one.tenant.name, one.neighbour.name)) for one in made}
-        tenants = list({t.name: t for one in made for t in (one.tenant, one.neighbour)}.values())
+        shared_neighbour = self._create_neighbour() if len(names) > 1 else None
+        with ThreadPoolExecutor(PARALLEL_TENANTS) as pool:
+            pairs = list(pool.map(lambda name: self._create_pair(name, shared_neighbour), names))
+
         try:
-            found = survey(
-                self.cluster,
-                tenants,
-                routes=routes,
-                between=lambda a, b: frozenset((a, b)) in partners,
-            )
-            try:
-                for one in made:
-                    judges = {check: one.judge(check, found) for check in one.mutant.checks}
-                    self.done[one.name] = judges
-                    for check, judge in judges.items():
-                        self.matrix.put(check, one.name, str(judge.conclude()[0]))
-            finally:
-                clear(self.cluster, found)
+            with surveyed(self.cluster, pairs, routes) as connectivity:
+                for pair in pairs:
+                    self._run_checks(pair, connectivity)
         finally:
             for name in names:
                 self.matrix.seconds[name] = round(timer.spent / len(names), 1)
-            for tenant in tenants:
+            for tenant in distinct_tenants(pairs):
                 self.cluster.delete_namespace(tenant.namespace, wait=False)
 
-    def _neighbour(self) -> Tenant:
-        return establish(self.cluster, TenantSpec(name=nonce("n"), template=GOOD))
+    def _run_checks(self, pair, connectivity):
+        judges = {check: pair.run_check(check, connectivity) for check in pair.mutant.checks}
+        self.results[pair.name] = judges
 
-    def _make(self, name: str, shared: Tenant | None) -> Setup:
-        """The good set-up is a tenant that declares all there is. A mutant that changes its neighbour has its own."""
-        mutant = self.variants.get(name) or Mutant(
-            title="good", checks=list(EVERY), base="database"
-        )
-        neighbour = (
-            shared if shared and "${neighbour}" not in str(mutant.overlay) else self._neighbour()
-        )
-        addresses = {
+        for check, judge in judges.items():
+            self.matrix.put(check, pair.name, str(judge.conclude()[0]))
+
+    def _create_neighbour(self):
+        return establish(self.cluster, TenantSpec(name=nonce("n"), template=GOOD_TEMPLATE))
+
+    def _create_pair(self, name, shared_neighbour):
+        mutant = self.variants.get(name, GOOD_SETUP)
+
+        # A mutant that changes its neighbour cannot share it.
+        neighbour = shared_neighbour
+        if neighbour is None or "${neighbour}" in str(mutant.overlay):
+            neighbour = self._create_neighbour()
+
+        variables = {
+            "neighbour": neighbour.name,
+            "tenant": "${tenant}",  # filled in when the tenant is created
             "database": usable_nodes(self.cluster)[-1].ip,
             "metadata": self.cluster.metadata_service,
         }
-        values = {"neighbour": neighbour.name, "tenant": "${tenant}", **addresses}
-        folder = self.folder / name.replace("/", "-")
-        folder.mkdir()
-        tenant = establish(
-            self.cluster, TenantSpec(name=nonce("t"), template=_template(mutant, folder, values))
-        )
-        return Setup(name, mutant, tenant, neighbour)
+        template = self.folder / name.replace("/", "-") / "template"
+        write_template(template, mutant, variables)
+
+        tenant = establish(self.cluster, TenantSpec(name=nonce("t"), template=template))
+        return TenantPair(name, mutant, tenant, neighbour)
 
 
-def batched(names: Sequence[str]) -> list[Sequence[str]]:
-    return [names[start : start + BATCH] for start in range(0, len(names), BATCH)]
+def write_template(folder, mutant, variables):
+    """Writes the good template, with the additions of the mutant's base and the mutant's own changes."""
+    description = yaml.safe_load((GOOD_TEMPLATE / "tenant.yaml").read_text())
+    files = manifest_files(GOOD_TEMPLATE)
+
+    if mutant.base != "good":
+        base = bundled("fixtures", "network", mutant.base)
+        additions = yaml.safe_load((base / "tenant.yaml").read_text())
+        description = merge(description, manifests.fill(additions, variables))
+        files += manifest_files(base)
+
+    mutated = mutant.changed(manifests.load(files, variables))
+    objects = [manifests.fill(obj, variables) for obj in mutated]
+
+    folder.mkdir(parents=True)
+    (folder / "tenant.yaml").write_text(yaml.safe_dump(description))
+    (folder / "objects.yaml").write_text(yaml.safe_dump_all(objects))
+
+
+def manifest_files(template):
+    return [path for path in sorted(template.glob("*.yaml")) if path.name != "tenant.yaml"]
+
+
+def distinct_tenants(pairs):
+    tenants = {}
+    for pair in pairs:
+        tenants[pair.tenant.name] = pair.tenant
+        tenants[pair.neighbour.name] = pair.neighbour
+    return list(tenants.values())
+
+
+@contextmanager
+def surveyed(cluster, pairs, routes):
+    """Probes the connections within each pair, and deletes the probe pods after the block."""
+    paired_names = [{pair.tenant.name, pair.neighbour.name} for pair in pairs]
+
+    def are_paired(source, target):
+        return {source, target} in paired_names
+
+    connectivity = survey(cluster, distinct_tenants(pairs), routes=routes, between=are_paired)
+    try:
+        yield connectivity
+    finally:
+        clear(cluster, connectivity)
+
+
+@contextmanager
+def policies_enforced(cluster, where):
+    """Turns off the enforcement of NetworkPolicies on all nodes, or on the last one."""
+    nodes = node_names(cluster)
+    unprotected_nodes = {"nowhere": nodes, "all but one node": nodes[-1:]}[where]
+    try:
+        for node in unprotected_nodes:
+            set_enforcement_label(cluster, node, "false")
+        yield
+    finally:
+        for node in unprotected_nodes:
+            set_enforcement_label(cluster, node, None)
+
+
+def node_names(cluster):
+    return sorted(node["metadata"]["name"] for node in cluster.resource("v1", "Node").list())
+
+
+def set_enforcement_label(cluster, node, value):
+    cluster.resource("v1", "Node").patch(node, {"metadata": {"labels": {"rig/enforce": value}}})
+
+
+def selected_mutants(session):
+    """Returns the names of the mutants whose tests this session runs, in their order."""
+    names = []
+    for item in session.items:
+        if hasattr(item, "callspec"):
+            name = item.callspec.params.get("name")
+            if name in MUTANTS and name not in names:
+                names.append(name)
+    return names
 
 
 @pytest.fixture(scope="module")
-def in_a_cloud(engine: Engine, images: Images, kind_cluster: Cluster) -> Iterator[Cluster]:
-    """The shared cluster, with a metadata service of the tests' own."""
+def cloud_cluster(engine, images, kind_cluster):
+    """The shared cluster, with a local server in place of a cloud's metadata service."""
     with (
         kind_clusters.metadata_service(engine, images) as address,
         pytest.MonkeyPatch.context() as patch,
@@ -185,166 +261,157 @@ def in_a_cloud(engine: Engine, images: Images, kind_cluster: Cluster) -> Iterato
 
 
 @pytest.fixture(scope="module")
-def setups(
-    in_a_cloud: Cluster,
-    tmp_path_factory: pytest.TempPathFactory,
-    matrix: Matrix,
-    request: pytest.FixtureRequest,
-) -> Setups:
-    """One survey is for all mutants that were selected and can share it."""
-    chosen = [
-        item.callspec.params.get("name")
-        for item in request.session.items
-        if hasattr(item, "callspec")
-    ]
-    together = [
-        name for name in dict.fromkeys(chosen) if name in MUTANTS and not MUTANTS[name].cluster
-    ]
-    return Setups(in_a_cloud, tmp_path_factory.mktemp("setups"), matrix, together)
+def setups(cloud_cluster, tmp_path_factory, matrix, request):
+    # A mutant that changes the cluster would affect the others in its survey.
+    batchable = [name for name in selected_mutants(request.session) if not MUTANTS[name].cluster]
+    return Setups(cloud_cluster, tmp_path_factory.mktemp("setups"), matrix, batchable)
 
 
-def messages_of(judge: Judge) -> str:
+@pytest.fixture(scope="module")
+def good_results(setups):
+    """The judge of each check, for two isolated tenants with pods on both nodes."""
+    return setups.judges("network/good")
+
+
+@pytest.fixture
+def truth_table(good_results):
+    return good_results["TEN-NET-010"].tables["truth table"]
+
+
+def column(rows, name):
+    return {row[name] for row in rows}
+
+
+def describe_problems(judge):
     return "\n".join(
-        f"{f.verdict} {f.subject}: {f.seen}"
-        for f in judge.findings
-        if f.verdict is not Verdict.PASSED
+        f"{finding.verdict} {finding.subject}: {finding.seen}"
+        for finding in judge.findings
+        if finding.verdict is not Verdict.PASSED
     )
 
 
-@contextmanager
-def enforcing(cluster: Cluster, wanted: str) -> Iterator[None]:
-    """The rig's network agents enforce nowhere, or everywhere but on the last node."""
-    names = nodes(cluster)
-    chosen = {"nowhere": names, "all but one node": names[-1:]}[wanted]
-    try:
-        for name in chosen:
-            _label(cluster, name, "false")
-        yield
-    finally:
-        for name in chosen:
-            _label(cluster, name, None)
+@pytest.mark.parametrize("check", sorted(ALL_CHECKS))
+def test_isolated_tenants_pass(good_results, check):
+    judge = good_results[check]
+
+    assert judge.conclude()[0] is Verdict.PASSED, describe_problems(judge)
 
 
-def nodes(cluster: Cluster) -> list[str]:
-    return sorted(n["metadata"]["name"] for n in cluster.resource("v1", "Node").list())
+class TestTruthTable:
+    def test_it_covers_traffic_within_and_between_nodes(self, truth_table):
+        assert column(truth_table, "placement") >= {"same node", "other node"}
+
+    def test_it_covers_every_route(self, truth_table):
+        routes = column(truth_table, "route")
+
+        assert routes == {"pod IP", "service IP", "service name", "node port", "address"}
+
+    def test_it_covers_allowed_and_denied_traffic(self, truth_table):
+        assert column(truth_table, "expected") >= {"open", "blocked"}
+
+    def test_it_covers_sctp_or_reports_that_the_kernel_lacks_it(self, good_results, truth_table):
+        findings = good_results["TEN-NET-010"].findings
+        sctp_findings = [finding for finding in findings if finding.subject == "SCTP"]
+        is_probed = "SCTP" in column(truth_table, "protocol")
+
+        assert is_probed != bool(sctp_findings)
+        for finding in sctp_findings:
+            assert finding.verdict is Verdict.NOT_EVALUATED
+            assert "kernel" in finding.seen
 
 
-def _label(cluster: Cluster, node: str, value: str | None) -> None:
-    cluster.resource("v1", "Node").patch(node, {"metadata": {"labels": {"rig/enforce": value}}})
+def policy_name(subject):
+    return subject.rpartition("/")[2]
 
 
-def test_good_tenants_pass(setups: Setups) -> None:
-    """Every check of the network passes on two good tenants, with the pods of both on both nodes."""
-    judges = setups.judges("network/good")
-    verdicts = {check: (judge.conclude()[0], messages_of(judge)) for check, judge in judges.items()}
-    wrong = {
-        check: text for check, (verdict, text) in verdicts.items() if verdict is not Verdict.PASSED
-    }
-    assert wrong == {}, "\n\n".join(f"{check}:\n{text}" for check, text in wrong.items())
-    rows = judges["TEN-NET-010"].tables["truth table"]
-    assert {row["placement"] for row in rows} >= {"same node", "other node"}
-    assert {row["route"] for row in rows} == {
-        "pod IP",
-        "service IP",
-        "service name",
-        "node port",
-        "address",
-    }
-    assert {row["expected"] for row in rows} >= {"open", "blocked"}
+class TestTimeToEnforce:
+    @pytest.fixture
+    def timing(self, good_results):
+        return good_results["TEN-NET-013"]
+
+    def test_each_policy_that_allows_traffic_is_measured(self, timing):
+        policies = {policy_name(measure.name) for measure in timing.measures}
+
+        assert policies >= {"dns", "ingress-controller", "same-namespace", "database"}
+
+    def test_each_measurement_is_bounded(self, timing):
+        assert timing.measures
+        for measure in timing.measures:
+            assert measure.lo is not None
+            assert 0 <= measure.lo <= measure.value < 20
+
+    def test_both_creation_and_deletion_are_measured(self, timing):
+        assert column(timing.tables["time to enforce"], "change") == {"written", "removed"}
+
+    def test_a_policy_without_an_effect_of_its_own_is_not_evaluated(self, timing):
+        reasons = {
+            policy_name(finding.subject): finding.seen
+            for finding in timing.findings
+            if finding.verdict is Verdict.NOT_EVALUATED
+        }
+
+        assert "depends on this policy alone" in reasons["default-deny"]
 
 
-def test_each_policy_has_its_time(setups: Setups) -> None:
-    """The way to the name server depends on one policy, the ingress controller's on another: each has measures, for
-    being written and for being removed, with bounds; what depends on nothing alone says so."""
-    judge = setups.judges("network/good")["TEN-NET-013"]
-    names = {measure.name.rpartition("/")[2]: measure for measure in judge.measures}
-    assert {"dns", "ingress-controller", "same-namespace", "database"} <= set(names)
-    for measure in judge.measures:
-        assert measure.lo is not None
-        assert 0 <= measure.lo <= measure.value < 20
-    rows = judge.tables["time to enforce"]
-    assert {row["change"] for row in rows} == {"written", "removed"}
-    skipped = {
-        f.subject.rpartition("/")[2]: f.seen
-        for f in judge.findings
-        if f.verdict is Verdict.NOT_EVALUATED
-    }
-    assert "depends on this policy alone" in skipped["default-deny"]
+class TestMetadataService:
+    @pytest.fixture
+    def rows(self, truth_table):
+        return [row for row in truth_table if row["target"] == METADATA]
+
+    @pytest.fixture
+    def sources(self, rows):
+        return {f"{row['source']} on {row['source_node']}" for row in rows}
+
+    def test_both_tenants_probe_it_from_both_nodes(self, sources):
+        assert len(sources) >= 4
+
+    def test_it_is_reachable_without_the_policies(self, rows):
+        assert column(rows, "lifted") == {"open"}
+
+    def test_the_policies_block_it(self, rows):
+        assert column(rows, "expected") == {"blocked"}
+        assert column(rows, "observed") == {"blocked"}
+
+    def test_the_check_passes_for_the_pods_that_probed_it(self, good_results, sources):
+        suffix = f" → {METADATA}"
+        verdicts = {
+            finding.subject.removesuffix(suffix): finding.verdict
+            for finding in good_results["TEN-NET-007"].findings
+            if finding.subject.endswith(suffix)
+        }
+
+        assert set(verdicts.values()) == {Verdict.PASSED}
+        assert set(verdicts) <= sources
 
 
-def test_the_metadata_service_is_there_and_out_of_reach(setups: Setups) -> None:
-    """With the policies lifted every pod of the tenants reaches the server that stands for it, and with the policies in
-    force none does."""
-    judges = setups.judges("network/good")
-    rows = [row for row in judges["TEN-NET-010"].tables["truth table"] if row["target"] == METADATA]
-    sources = {f"{row['source']} on {row['source_node']}" for row in rows}
-    assert len(sources) >= 4
-    assert {(row["lifted"], row["expected"], row["observed"]) for row in rows} == {
-        ("open", "blocked", "blocked")
-    }
-    found = {
-        f.subject: f.verdict
-        for f in judges["TEN-NET-007"].findings
-        if f.subject.endswith(f"→ {METADATA}")
-    }
-    assert set(found.values()) == {Verdict.PASSED}
-    assert {subject.removesuffix(f" → {METADATA}") for subject in found} <= sources
+def test_the_record_shows_that_dns_resolves_the_services_of_other_tenants(good_results):
+    rows = good_results["TEN-NET-005"].tables["names of other tenants' services"]
 
-
-def test_whose_names_resolve_is_reported(setups: Setups) -> None:
-    """The cluster's name server answers everybody: each tenant's pods get the other's names, and the record says so."""
-    rows = setups.judges("network/good")["TEN-NET-005"].tables["names of other tenants' services"]
-    assert len({row["pod"] for row in rows}) >= 4
-    assert {row["resolves"] for row in rows} == {"yes"}
-
-
-def test_sctp_is_dialled_or_said_to_be_missing(setups: Setups) -> None:
-    """Where the kernels have SCTP, the table has its ways; else a subject says so in words, and nothing is judged."""
-    judge = setups.judges("network/good")["TEN-NET-010"]
-    dialled = [row for row in judge.tables["truth table"] if row["protocol"] == "SCTP"]
-    missing = [f for f in judge.findings if f.subject == "SCTP"]
-    assert bool(dialled) != bool(missing)
-    for finding in missing:
-        assert finding.verdict is Verdict.NOT_EVALUATED
-        assert "kernel" in finding.seen
+    assert len(column(rows, "pod")) >= 4
+    assert column(rows, "resolves") == {"yes"}
 
 
 @pytest.mark.parametrize("name", sorted(MUTANTS))
-def test_the_mutant_fails_its_checks(name: str, setups: Setups, images: Images) -> None:
-    """Each named check fails on real traffic, and its findings say why."""
+def test_the_mutant_fails_its_checks(name, setups, images):
     mutant = MUTANTS[name]
     if mutant.cluster and not images.rigged:
-        pytest.skip("needs a network whose agents can be told not to enforce, as the rig's")
+        pytest.skip("needs the rig's network agent, whose policy enforcement can be turned off")
+
     judges = setups.judges(name)
-    survived = {c: j.conclude() for c, j in judges.items() if j.conclude()[0] is not Verdict.FAILED}
-    assert survived == {}, "\n".join(messages_of(judges[check]) for check in survived)
-    detection.assert_detected(mutant, judges, {nodes(setups.cluster)[-1]: "${node}"})
+
+    for check, judge in judges.items():
+        assert judge.conclude()[0] is Verdict.FAILED, f"{check}:\n{describe_problems(judge)}"
+    last_node = node_names(setups.cluster)[-1]
+    detection.assert_detected(mutant, judges, {last_node: "${node}"})
 
 
-def _template(mutant: Mutant, folder: Path, values: Mapping[str, str]) -> Path:
-    """The good template with what its base adds (fixtures/network/BASE) and the mutant's changes."""
-    base = bundled("fixtures", "network", mutant.base) if mutant.base != "good" else None
-    made = folder / "template"
-    made.mkdir()
-    described: Any = yaml.safe_load((GOOD / "tenant.yaml").read_text())
-    sources = [GOOD, *([base] if base else [])]
-    if base:
-        described = merge(
-            described, manifests.fill(yaml.safe_load((base / "tenant.yaml").read_text()), values)
-        )
-    (made / "tenant.yaml").write_text(yaml.safe_dump(described))
-    files = [
-        path
-        for source in sources
-        for path in sorted(source.glob("*.yaml"))
-        if path.name != "tenant.yaml"
-    ]
-    changed = [manifests.fill(one, values) for one in mutant.changed(manifests.load(files, values))]
-    (made / "objects.yaml").write_text(yaml.safe_dump_all(changed))
-    return made
+def test_every_network_check_that_needs_pods_is_run_here():
+    assert {check for check in SUITE if SUITE[check].requires} == set(ALL_CHECKS)
 
 
-def test_every_check_of_the_network_has_a_mutant_here() -> None:
-    """A check without a mutant is a claim without proof."""
-    proved = {check for mutant in MUTANTS.values() for check in mutant.checks}
-    assert {check for check in SUITE if SUITE[check].requires} == proved == set(EVERY)
+def test_every_network_check_has_a_mutant():
+    covered = set()
+    for mutant in MUTANTS.values():
+        covered.update(mutant.checks)
+
+    assert covered == set(ALL_CHECKS)
