@@ -27,7 +27,7 @@ from pytest_k8sha.suites.availability.disruptions import (
     draining,
     pod_loss,
     replica_loss,
-    rolling_update,
+    rollouts,
 )
 from pytest_k8sha.suites.availability.disruptions.power_loss import CHOOSERS, PowerLosses
 from tests import detection
@@ -178,7 +178,7 @@ def create_probed_service(cluster, namespace, target, selector):
 def replica_trial(cluster):
     """Kills the replicas of a Service with a selector and of one without. A local server answers the probes."""
     labels = canary.deployment("cart")["spec"]["selector"]["matchLabels"]
-    threshold = replace(THRESHOLD, objective_text=traffic_thresholds.REPLACED)
+    threshold = replace(THRESHOLD, objective_text=traffic_thresholds.BRIEF_OUTAGE)
     fault = replica_loss.ReplicaFault("cart", "kill")
     judge = Judge()
 
@@ -332,7 +332,7 @@ def rollout(cluster, request):
 
     with (
         StateRecorder(cluster) as recorder,
-        rolling_update.RolloutManager(cluster, [web], seconds=60) as manager,
+        rollouts.RolloutManager(cluster, [web], seconds=60) as manager,
     ):
         assert manager.roll_out_unpullable_image(recorder)
         while_stuck = Workload(deployments.get("web", namespace))
@@ -353,12 +353,12 @@ class TestStuckRollout:
     def test_the_trial_inserts_its_init_container_first(self, rollout):
         names = init_container_names(rollout.while_stuck)
 
-        assert names == [rolling_update.INIT_CONTAINER, *rollout.init_containers]
+        assert names == [rollouts.INIT_CONTAINER, *rollout.init_containers]
 
     def test_a_release_during_the_trial_keeps_the_init_container(self, rollout):
         names = init_container_names(rollout.after_release)
 
-        assert names == [rolling_update.INIT_CONTAINER, *rollout.init_containers]
+        assert names == [rollouts.INIT_CONTAINER, *rollout.init_containers]
 
     def test_the_cleanup_leaves_the_template_of_the_latest_release(self, rollout):
         assert init_container_names(rollout.after_trial) == rollout.init_containers
@@ -367,9 +367,7 @@ class TestStuckRollout:
     def test_a_second_cleanup_does_not_change_a_later_release(self, cluster, rollout):
         release = apply_release(cluster, rollout.namespace, rollout.init_containers, "3.10")
 
-        rolling_update.remove_init_container(
-            cluster, {"name": "web", "namespace": rollout.namespace}
-        )
+        rollouts.remove_init_container(cluster, {"name": "web", "namespace": rollout.namespace})
 
         deployment = cluster.resource("apps/v1", "Deployment").get("web", rollout.namespace)
         assert deployment["metadata"]["generation"] == release.obj["metadata"]["generation"]

@@ -135,8 +135,9 @@ def grant(cluster, user, verbs, resource, *, group="", namespace=""):
     cluster.apply([role, binding], namespace)
 
     persona = Persona(cluster, "user", user=user)
+    scope = namespace or "*"
     eventually(
-        lambda: persona.may(verbs[0], group=group, resource=resource, namespace=namespace)[0],
+        lambda: persona.may(verbs[0], group=group, resource=resource, namespace=scope)[0],
         what=f"{user} may {verbs[0]} {resource}",
     )
 

@@ -279,9 +279,8 @@ class TestLostNode:
         _, worker = node_names(east)
         namespace = east.create_namespace("healed")
 
-        kind_clusters.pod(east, namespace, images.probe, ["pause"], node=worker, timeout=180)
+        pod = kind_clusters.pod(east, namespace, images.probe, ["pause"], node=worker, timeout=180)
 
-        (pod,) = east.resource("v1", "Pod").list(namespace)
         assert pod["spec"]["nodeName"] == worker
         assert pod["status"]["phase"] == "Running"
 
