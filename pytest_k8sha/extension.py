@@ -67,6 +67,9 @@ if TYPE_CHECKING:
         DumpRestore as DumpRestore,
     )
     from pytest_k8sha.disaster_recovery.backup.databases.dump_stores import DumpBucket
+    from pytest_k8sha.disaster_recovery.backup.databases.restorable import (
+        RestorableDatabase as RestorableDatabase,
+    )
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan, Plan, RestorePlanSection
     from pytest_k8sha.disaster_recovery.databases.engine import Endpoint as Endpoint
     from pytest_k8sha.disaster_recovery.databases.engine import Engine as Engine
@@ -140,6 +143,8 @@ if TYPE_CHECKING:
         NamespaceManager as NamespaceManager,
     )
     from pytest_k8sha.rules.tenancy.guests.model import GuestModel as GuestModel
+    from pytest_k8sha.rules.tenancy.models.namespace import NamespaceModel as NamespaceModel
+    from pytest_k8sha.rules.tenancy.models.operated import OperatedModel as OperatedModel
     from pytest_k8sha.rules.tenancy.network.addons import NetworkAddon as NetworkAddon
     from pytest_k8sha.rules.tenancy.network.addons import PolicyEffect as PolicyEffect
     from pytest_k8sha.rules.tenancy.permissions.default_permissions import DefaultPermissions
@@ -296,6 +301,9 @@ _EXPORTS = {
     "resource_check": "rules.workloads.resource_checks:resource_check",
     "RouteAPI": "rules.workloads.networking.route_apis:RouteAPI",
     "StorageHealthRule": "suites.availability.stateful.storage:StorageHealthRule",
+    "OperatedModel": "rules.tenancy.models.operated:OperatedModel",
+    "NamespaceModel": "rules.tenancy.models.namespace:NamespaceModel",
+    "RestorableDatabase": "disaster_recovery.backup.databases.restorable:RestorableDatabase",
 }
 """Where each name of the block for type checkers is defined. A test keeps the two equal."""
 

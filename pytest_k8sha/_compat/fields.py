@@ -24,6 +24,7 @@ FIELDS = {
         "Storage.wrong": "problems",
         "Storage.applies": "skip_reason",
     },
+    "systems.haproxy.example.service": {"Service.door": "barrier"},
 }
 """By current module: each earlier attribute, and its current name. If the constructor takes it, it also needs a row in
 `pytest_k8sha._compat.parameters`."""

@@ -450,7 +450,7 @@ class TenancyModel(Protocol):
         def pytest_k8sha_tenancy_models(config):
             return [ThreeTeams()]
 
-    ``NamespaceModel``, in ``pytest_k8sha.rules.tenancy.models.namespace``, is the default model.
+    `NamespaceModel` is the default model.
 
     A model is stateless: everything about a tenant is in its spec (``order``) and in the cluster. A spec first goes
     through `prepare`, which reads files and sends no request. `create` and `describe` receive the result.

@@ -10,13 +10,13 @@ from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.extension import (
     ApiError,
     EnvironmentFailure,
+    OperatedModel,
     condition,
     labels_of,
     name_of,
     redact_text,
     value_at,
 )
-from pytest_k8sha.rules.tenancy.models.operated import OperatedModel
 from pytest_k8sha.systems.capsule import API_VERSION, CREATED_BY, SYSTEM, TENANT_LABELS
 
 if TYPE_CHECKING:

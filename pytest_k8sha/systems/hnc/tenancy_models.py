@@ -7,6 +7,7 @@ from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.extension import (
     ApiError,
     Object,
+    OperatedModel,
     Tenant,
     TenantSpec,
     annotations_of,
@@ -15,7 +16,6 @@ from pytest_k8sha.extension import (
     value_at,
 )
 from pytest_k8sha.rules.tenancy import template
-from pytest_k8sha.rules.tenancy.models.operated import OperatedModel
 from pytest_k8sha.systems.hnc import API_VERSION, GROUP, INHERITED_FROM, SYSTEM
 from pytest_k8sha.systems.hnc.checks import QUOTA, anchor_problems, modes, quota_problems
 

@@ -10,7 +10,7 @@ from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.extension import Finding, Object, condition, is_being_deleted
 
 LAUNCHED = "Launched"
-_PATIENCE = {LAUNCHED: 180, "Registered": 600}
+_TIMEOUTS = {LAUNCHED: 180, "Registered": 600}
 """Seconds for each step of a NodeClaim. They are below the timeouts after which Karpenter replaces the claim."""
 
 
@@ -50,9 +50,9 @@ def _stuck(claims: Sequence[Object], now: float) -> Iterator[tuple[Object, Mappi
     last_success = max(joined, default=0)
 
     for claim in claims:
-        for name, patience in _PATIENCE.items():
+        for name, timeout in _TIMEOUTS.items():
             state = condition(claim, name)
-            if state.get("status") != "True" and last_success < _since(state) < now - patience:
+            if state.get("status") != "True" and last_success < _since(state) < now - timeout:
                 yield claim, state
                 break
 

@@ -11,8 +11,7 @@ from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import (
     Table,
     read_script,
 )
-from pytest_k8sha.disaster_recovery.backup.databases.restorable import RestorableDatabase
-from pytest_k8sha.extension import Engine
+from pytest_k8sha.extension import Engine, RestorableDatabase
 from pytest_k8sha.systems.mongodb import digests
 from pytest_k8sha.systems.mongodb.session import MongoSession
 from pytest_k8sha.systems.mongodb.transports import PORT

@@ -14,11 +14,10 @@ from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import (
     read_script,
     sample_width,
 )
-from pytest_k8sha.disaster_recovery.backup.databases.restorable import RestorableDatabase
 from pytest_k8sha.disaster_recovery.backup.databases.scratch_pod import KILLED
 from pytest_k8sha.disaster_recovery.backup.helper_pod import HOME
 from pytest_k8sha.disaster_recovery.databases.pod_database import STATEMENT_TIMEOUT
-from pytest_k8sha.extension import Server
+from pytest_k8sha.extension import RestorableDatabase, Server
 from pytest_k8sha.systems.mysql.client import BATCH, CONNECT, FIND_CLIENT, MysqlClient
 
 if TYPE_CHECKING:

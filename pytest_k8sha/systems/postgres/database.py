@@ -10,12 +10,11 @@ from secrets import token_hex
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.registry import ExtensionPoint
-from pytest_k8sha.disaster_recovery.backup.databases.restorable import RestorableDatabase
 from pytest_k8sha.disaster_recovery.backup.helper_pod import HOME
 from pytest_k8sha.disaster_recovery.databases import operators
 from pytest_k8sha.disaster_recovery.databases.engine import Endpoint, Login, Session
 from pytest_k8sha.disaster_recovery.databases.pod_database import STATEMENT_TIMEOUT, group_of
-from pytest_k8sha.extension import DatabaseOperator, Engine, labels_of
+from pytest_k8sha.extension import DatabaseOperator, Engine, RestorableDatabase, labels_of
 from pytest_k8sha.faults.probes.data_loss.stores import SqlStore
 from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.systems.postgres.psql import TIMEOUT, Psql

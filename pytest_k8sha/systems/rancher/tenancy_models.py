@@ -2,9 +2,15 @@
 
 from fractions import Fraction
 
-from pytest_k8sha.extension import Object, Tenant, annotations_of, labels_of, value_at
+from pytest_k8sha.extension import (
+    Object,
+    OperatedModel,
+    Tenant,
+    annotations_of,
+    labels_of,
+    value_at,
+)
 from pytest_k8sha.rules.tenancy import template
-from pytest_k8sha.rules.tenancy.models.operated import OperatedModel
 from pytest_k8sha.rules.tenancy.permissions import rbac_rules
 from pytest_k8sha.systems.rancher import API_VERSION, QUOTA_LABEL, SYSTEM
 from pytest_k8sha.systems.rancher.checks import LOCAL, SHARE, TOTAL, amounts

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.flags import command_line
 from pytest_k8sha.core.kubernetes.image_names import program_of
-from pytest_k8sha.disaster_recovery.backup.databases.restorable import RestorableDatabase
 from pytest_k8sha.disaster_recovery.databases.operators import primary_of
 from pytest_k8sha.disaster_recovery.databases.pod_database import STATEMENT_TIMEOUT
 from pytest_k8sha.extension import (
@@ -21,6 +20,7 @@ from pytest_k8sha.extension import (
     Engine,
     K8shaError,
     Object,
+    RestorableDatabase,
     Server,
     SqlRefused,
     Status,

@@ -20,7 +20,7 @@ ROOT = Path(__file__).parents[3]
 
 USES = [
     ("from pytest_k8sha.errors import ApiError", "pytest_k8sha.core.errors"),
-    ("from pytest_k8sha.kube import quantity", "pytest_k8sha.clusters.kube.quantity"),
+    ("from pytest_k8sha.kube import quantity", "pytest_k8sha.core.kubernetes.quantity"),
     ("import pytest_k8sha.safety.guard", "pytest_k8sha.core.safety.guard"),
     ("pytest_k8sha.settings.Settings", "pytest_k8sha.core.settings"),
     ("from pytest_k8sha.core.model import Finding", "pytest_k8sha.core.finding.Finding"),

@@ -30,6 +30,15 @@ class RestorableDatabase(PodDatabase, ABC):
 
     The core finds the newest dump, copies it into a helper pod, unpacks it, runs the scripts, measures the time and
     compares the tables.
+
+    For example::
+
+        class ExampleDatabase(RestorableDatabase):
+            def dump_scripts(self, member):
+                return SCRIPTS
+
+            def table_digests(self, server, *selection):
+                return read_digests(server, *selection)
     """
 
     @abstractmethod

@@ -21,7 +21,14 @@ if TYPE_CHECKING:
 
 class NamespaceModel:
     """The `pytest_k8sha.rules.tenancy.models.base.TenancyModel` of plain namespaces. A tenant without a template
-    must already exist, and is used as its spec describes it."""
+    must already exist, and is used as its spec describes it.
+
+    A subclass can change its defaults::
+
+        class ThreeTeams(NamespaceModel):
+            name = "three-teams"
+            several = 3
+    """
 
     name = "namespace"
     options: type[BaseModel] = NoKeys

@@ -57,7 +57,17 @@ class OperatorOptions(BaseModel):
 
 class OperatedModel(ABC):
     """A `TenancyModel` whose template has the operator's own objects, of which one has the kind ``kind``. Each other
-    object without a namespace is applied to every namespace, bindings last."""
+    object without a namespace is applied to every namespace, bindings last.
+
+    A subclass names the operator and its kind, and implements the abstract methods::
+
+        class TeamModel(OperatedModel):
+            name = "teams"
+            operator = "the team operator"
+            api_version = "example.com/v1"
+            kind = "Team"
+            folder = Path("tenants/team")
+    """
 
     name: str
     operator: str

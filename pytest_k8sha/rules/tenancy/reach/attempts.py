@@ -82,17 +82,17 @@ def plan(
 
 
 def send(
-    attempts: Sequence[ConnectionAttempt], patience: float, *, needs_all: bool
+    attempts: Sequence[ConnectionAttempt], retry_timeout: float, *, needs_all: bool
 ) -> list[ConnectionAttempt]:
     """Returns the TCP attempts with their results.
 
     A network needs a moment for a new pod, policy or Service. So an outcome that the policies do not explain is tried
-    again for ``patience`` seconds. Without ``needs_all``, one allowed and open connection ends that.
+    again for ``retry_timeout`` seconds. Without ``needs_all``, one allowed and open connection ends that.
     """
     tcp = [attempt for attempt in attempts if attempt.destination.protocol == TCP]
     latest = parallel_map(_connect, tcp, workers=_AT_ONCE)
 
-    deadline = clock.Deadline(patience)
+    deadline = clock.Deadline(retry_timeout)
     while not (deadline.passed or all(attempt.is_expected for attempt in latest)):
         if not needs_all and any(each.is_open and each.is_expected for each in latest):
             break

@@ -30,7 +30,7 @@ DISCARD = 9
 
 
 def require_sending(
-    cluster: Cluster, rules: Rules, sender: sources.Sender, patience: float
+    cluster: Cluster, rules: Rules, sender: sources.Sender, retry_timeout: float
 ) -> None:
     """Waits until the sender connects to something that the policies allow."""
     peers = list(_allowed_peers(cluster, rules, sender.pod))
@@ -50,7 +50,7 @@ def require_sending(
             failures[ip] = f"{join_host_port(ip, port)} ({result.detail})"
         return False
 
-    if not wait_at_most(connects, timeout=patience):
+    if not wait_at_most(connects, timeout=retry_timeout):
         raise Inconclusive(
             f"{sender.name} cannot connect even where the policies allow it, so a blocked connection "
             f"would prove nothing; tried {', '.join(failures.values())}",

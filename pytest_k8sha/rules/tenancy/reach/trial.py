@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.assertions.answers import ReachResult
     from pytest_k8sha.core.kubernetes.objects import Object
 
-PATIENCE = 10.0
+RETRY_TIMEOUT = 10.0
 """Seconds for the network to apply its policies, and for a controller to create an object."""
 ADDON_DELAY = 5.0
 """Seconds for an add-on to apply its policies. Their outcome is unknown, so it cannot be waited for."""
@@ -77,15 +77,15 @@ def _measure(
     # One way in breaks a tenant's isolation, while a workload needs each port of what it calls.
     needs_all = not isinstance(source, Tenant)
     start_delay = source.expects.start_delay if isinstance(source, Tenant) else 0
-    patience = max(PATIENCE, start_delay)
+    retry_timeout = max(RETRY_TIMEOUT, start_delay)
 
     # This comes first, because some networks drop all packets of a pod that has just started.
     for sender in senders:
-        controls.require_sending(cluster, rules, sender, patience)
+        controls.require_sending(cluster, rules, sender, retry_timeout)
     if any(attempt.overruling for attempt in planned):
         clock.pause(max(ADDON_DELAY, start_delay))
 
-    sent = attempts.send(planned, patience, needs_all=needs_all)
+    sent = attempts.send(planned, retry_timeout, needs_all=needs_all)
     opened = [attempt for attempt in sent if attempt.is_open]
     if opened:
         controls.require_no_proxy(opened[0])
@@ -139,7 +139,7 @@ def _find(cluster: Cluster, reference: Reference, namespace: str, argument: str)
         name = ObjectName.parse(cluster.client, reference, cluster.namespace)
     require_namespace(cluster.client, name.namespace)
 
-    if not wait_at_most(name.find, timeout=PATIENCE):
+    if not wait_at_most(name.find, timeout=RETRY_TIMEOUT):
         raise UsageError(
             f"namespace {name.namespace} has no such {name.kind}",
             value=name.name,

@@ -97,7 +97,7 @@ class ConfigMapRecords:
 class Service:
     """A member's request handling and replication.
 
-    ``shelf`` holds its records, ``right`` is its write lease, and ``door`` is the barrier that
+    ``shelf`` holds its records, ``right`` is its write lease, and ``barrier`` is the barrier that
     pauses writes.
     """
 
@@ -105,7 +105,7 @@ class Service:
         self.settings = settings
         self.shelf = shelf
         self.right = WriteLease(settings)
-        self.door = WriteBarrier()
+        self.barrier = WriteBarrier()
         self.copying = 0
         """The term in which every write is replicated before it is acknowledged; 0 if they are not."""
         self._owed: dict[str, str] = {}
@@ -117,7 +117,7 @@ class Service:
 
     def write(self, name: str, text: str) -> bool:
         """Stores and replicates a record. Returns whether the write may be acknowledged."""
-        with self.door.through():
+        with self.barrier.through():
             term = self.right.held()
             if not term:
                 return False
@@ -183,7 +183,7 @@ class Service:
             if not all(self._send_records(url, "PUT", pending, term) for url in peers.values()):
                 return
 
-        with self.door.closed():
+        with self.barrier.closed():
             if self._replicate(term, self._owed):
                 self.copying = term
                 self._in_sync_since = clock.now()
@@ -295,7 +295,7 @@ class Service:
     def _answer_lease_change(self, granted: bool) -> Response:  # noqa: FBT001 - as the arbiter says it
         if granted:
             return Response(200 if self.right.renew() else 409)
-        with self.door.closed():
+        with self.barrier.closed():
             self.right.end()
         return Response()
 
