@@ -15,6 +15,7 @@ JITTER = 1.2
 ACROSS_NAMESPACES = ("missing-reference-grant", "route-not-allowed", "listener-set-not-allowed")
 PLAN_UNITS = {"ms": 0.001, "s": 1.0, "m": 60.0, "min": 60.0, "h": 3600.0, "d": 86400.0}
 THRESHOLD_UNITS = {"ms": 0.001, "s": 1.0, "min": 60.0, "h": 3600.0, "d": 86400.0}
+HARD_TAINT_EFFECTS = frozenset({"NoSchedule", "NoExecute"})
 
 
 def __getattr__(name: str) -> object:
@@ -22,6 +23,3 @@ def __getattr__(name: str) -> object:
     if name != "SYSTEM_NAMESPACES":
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     return import_module("pytest_k8sha.rules.workloads.namespaces").addon_namespaces()
-
-
-HARD_TAINT_EFFECTS = frozenset({"NoSchedule", "NoExecute"})

@@ -9,7 +9,7 @@ from itertools import product
 
 import pytest
 
-from pytest_k8sha.core.kubernetes.quota_scopes import PodTraits
+from pytest_k8sha.core.kubernetes.quota_scopes import PodTraits, traits_of
 from pytest_k8sha.core.kubernetes.versions import minor_of
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.wait import eventually
@@ -141,8 +141,8 @@ def test_a_quota_counts_the_pods_that_match_its_scopes(plane, random):
     denials = PredictedDenials(QUOTA)
     for namespace, (quota,) in quotas.items():
         for traits in random.sample(ALL_POD_TRAITS, 8):
-            is_counted = all(scope.matches(traits) for scope in quota.scopes)
             pod = pod_with_traits(namespace, traits)
+            is_counted = all(scope.matches(traits_of(pod["spec"])) for scope in quota.scopes)
             denials.add(pod, denied=is_counted, description=(namespace, quota.scopes, traits))
 
     denials.assert_match(plane, "quotas: scopes")

@@ -309,9 +309,8 @@ class Container:
     def __post_init__(self) -> None:
         self.name: str = self.spec["name"]
         self.image: str = self.spec.get("image") or ""
-        self.is_init = self.location.path[-2] == "initContainers" and not is_native_sidecar(
-            self.spec
-        )
+        in_init_containers = self.location.path[-2] == "initContainers"
+        self.is_init = in_init_containers and not is_native_sidecar(self.spec)
         self.env: dict[str, Object] = {
             variable["name"]: variable for variable in self.spec.get("env") or []
         }

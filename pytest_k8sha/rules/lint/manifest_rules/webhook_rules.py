@@ -54,9 +54,8 @@ def webhook_mistakes(manifests: Manifests) -> Iterator[Finding]:
     state = webhook_outages.ClusterState(hooks, namespaces)
     for hook, (configuration, webhook, _) in zip(hooks, configured, strict=True):
         codes = _CODES
-        if label_keys(webhook.get("namespaceSelector")) - {
-            NAMESPACE_NAME
-        }:  # the cluster may have such labels
+        keys = label_keys(webhook.get("namespaceSelector"))
+        if keys - {NAMESPACE_NAME}:  # the cluster may have such labels
             codes &= {"missing-port"}
         if "port" in webhook["clientConfig"]["service"]:  # LNT-115 compares a written port
             codes -= {"missing-port"}

@@ -106,9 +106,8 @@ def require_answering(
 def _readiness_ports(pod: Object) -> set[int]:
     """Returns the ports at which a ready pod answers its kubelet, which no policy blocks."""
     keys = ("ports", "readinessProbe")
-    return pod_ports.probed(
-        {key: each.get(key) for key in keys} for each in all_containers(pod.get("spec") or {})
-    )
+    containers = all_containers(pod.get("spec") or {})
+    return pod_ports.probed({key: each.get(key) for key in keys} for each in containers)
 
 
 def _require_listening(cluster: Cluster, pod: Pod, port: int) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.containers import all_containers
+from pytest_k8sha.core.kubernetes.containers import all_containers, long_running
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_status import all_container_statuses
 from pytest_k8sha.systems.helm.releases.pod_failures import PodFailure
@@ -48,8 +48,8 @@ class Container:
     @property
     def has_completed(self) -> bool:
         """Whether it has succeeded, and is meant to end."""
-        is_main = self.spec in self.pod["spec"]["containers"]
-        if is_main and self.pod["spec"]["restartPolicy"] == "Always":
+        keeps_running = self.spec in long_running(self.pod["spec"])
+        if keeps_running and self.pod["spec"]["restartPolicy"] == "Always":
             return False
         return bool(value_at(self.status, "state.terminated.exitCode") == 0)
 
