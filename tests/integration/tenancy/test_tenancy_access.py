@@ -20,7 +20,7 @@ from pytest_k8sha.rules.tenancy import template
 from pytest_k8sha.rules.tenancy.failure_state import diagnostics
 from pytest_k8sha.rules.tenancy.permissions import access
 from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
-from pytest_k8sha.suites.tenancy.admission import podsecurity
+from pytest_k8sha.suites.tenancy.admission import podsecurity_labels
 from pytest_k8sha.suites.tenancy.fair_share import quota
 from pytest_k8sha.suites.tenancy.provisioning import leftovers, lifecycle
 from pytest_k8sha.suites.tenancy.rbac import (
@@ -178,7 +178,7 @@ class TestObserveCeiling:
                 access_matrix.judge_default_accounts, Verdict.PASSED, id="default accounts"
             ),
             pytest.param(quota.judge_bounded, Verdict.FAILED, id="quota"),
-            pytest.param(podsecurity.judge_labels, Verdict.FAILED, id="Pod Security labels"),
+            pytest.param(podsecurity_labels.judge_labels, Verdict.FAILED, id="Pod Security labels"),
             pytest.param(lifecycle.judge_complete, Verdict.FAILED, id="provisioning"),
         ],
     )
