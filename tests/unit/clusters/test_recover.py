@@ -1,14 +1,12 @@
-"""What `k8sha recover` does where no cluster is needed to see it."""
+"""How `k8sha recover` cleans up after killed runs, in the cases that need no cluster."""
 
 from __future__ import annotations
 
 import json
 import os
-from collections.abc import Mapping
+from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from pathlib import Path
 from types import SimpleNamespace
-from typing import Any
 
 import pytest
 
@@ -25,22 +23,37 @@ from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.suites.undo_handlers import WAYS
-from tests.beside import served
+from tests.beside import served, unreachable_url
 from tests.unit import kind_fakes
 
-DEAD = ProcessId(2**22 + 1, 1.0)
+DEAD_PROCESS = ProcessId(2**22 + 1, 1.0)
+CLUSTER_DELETED = "objects on cluster east: the cluster itself is gone"
 
 
-def settings_in(base: Path) -> Settings:
-    return Settings(cache=base / "cache", state=base / "state")
+@pytest.fixture
+def settings(tmp_path):
+    return Settings(cache=tmp_path / "cache", state=tmp_path / "state")
 
 
-def quiet(_: str) -> None:
-    """Nobody looks."""
+@pytest.fixture
+def run_folder(settings):
+    return settings.runs / "r1"
 
 
-def kubeconfig(path: Path, server: str) -> Path:
-    """A file whose context `c` leads there."""
+def run_recover(settings, providers=(), **options):
+    return recover(settings, Registry(providers), lambda _message: None, **options)
+
+
+@contextmanager
+def killed_run(folder):
+    """Yields the journal of a run that is killed at the end of the block."""
+    journal = Journal(folder / "journal.jsonl", run=folder.name, label="me", owner=DEAD_PROCESS)
+    yield journal
+    journal.close(clean=False)
+
+
+def kubeconfig(path, server):
+    """Writes a kubeconfig whose context `c` points to ``server``."""
     context = {"name": "c", "context": {"cluster": "c", "user": "u"}}
     users = [{"name": "u", "user": {"token": "t"}}]
     clusters = [{"name": "c", "cluster": {"server": server}}]
@@ -48,267 +61,312 @@ def kubeconfig(path: Path, server: str) -> Path:
     return path
 
 
-def test_a_run_that_goes_on_is_not_touched(tmp_path: Path) -> None:
-    """This very process owns the run: it is told as running, and its folder stays."""
-    settings = settings_in(tmp_path)
+def save_cluster(parent, provider, server=None, **fields):
+    """Saves the state of the cluster east, and returns its folder."""
+    folder = parent / "east"
+    folder.mkdir(parents=True)
+
+    if server:
+        config = kubeconfig(folder / "config", server)
+        ClusterState("east", provider, str(folder), str(config), "c", **fields).save()
+    else:
+        ClusterState("east", provider, str(folder), "", **fields).save()
+    return folder
+
+
+def undo_command(folder, *command):
+    return {"of": ACTION, "action": list(command), "folder": str(folder)}
+
+
+def journal_fault(journal, target, undo_spec=None):
+    fields = {"way": undo_spec} if undo_spec else {}
+    journal.intent("fault", cluster="east", uid="u", on=target, undo=[], **fields)
+
+
+def test_a_run_in_progress_is_not_touched(settings, request):
     folder = RunFolder.create(settings)
-    (found,) = recover(settings, Registry(), quiet)
-    assert (found.run, found.running, found.removed) == (folder.run.id, True, [])
+    request.addfinalizer(lambda: folder.close(clean=True))
+
+    (result,) = run_recover(settings)
+
+    assert result.run == folder.run.id
+    assert result.running
+    assert result.removed == []
     assert folder.path.is_dir()
     assert pending(settings) == {folder.run.id: True}
-    folder.close(clean=True)
-    assert recover(settings, Registry(), quiet) == []
 
 
-def test_objects_on_a_kept_cluster_that_was_ended_are_gone_with_it(tmp_path: Path) -> None:
-    """`k8sha down` while a killed run's objects were on the cluster: nothing remains, and the folder goes."""
-    settings = settings_in(tmp_path)
-    place = settings.runs / "r1"
-    journal = Journal(place / "journal.jsonl", run="r1", label="me", owner=DEAD)
-    journal.intent("object", cluster="east", path="/api/v1/namespaces/x")
-    journal.intent("fault", cluster="east", on="heartbeat of n", member=0)
-    journal.close(clean=False)
-    (found,) = recover(settings, Registry(), quiet, dry_run=True)
-    assert place.exists()
-    (found,) = recover(settings, Registry(), quiet)
-    assert found.removed == ["objects on cluster east: the cluster itself is gone"]
-    assert found.remains == []
-    assert not place.exists()
+def test_a_run_that_ended_cleanly_needs_no_recovery(settings):
+    RunFolder.create(settings).close(clean=True)
+
+    assert run_recover(settings) == []
 
 
-def test_a_folder_that_is_being_made_is_left_for_a_minute(tmp_path: Path) -> None:
-    """A run that begins at this moment has a folder without an owner yet; an old one is rubbish."""
-    settings = settings_in(tmp_path)
-    part = settings.runs / ".r2.part"
-    part.mkdir(parents=True)
-    assert [one.running for one in recover(settings, Registry(), quiet)] == [True]
-    os.utime(part, (1, 1))
-    assert [one.running for one in recover(settings, Registry(), quiet)] == [False]
-    assert not part.exists()
+def test_a_new_folder_without_an_owner_counts_as_a_starting_run(settings):
+    (settings.runs / ".r2.part").mkdir(parents=True)
+
+    (result,) = run_recover(settings)
+
+    assert result.running
+    assert (settings.runs / ".r2.part").exists()
 
 
-def test_a_damaged_journal_does_not_stop_the_clean_up(tmp_path: Path) -> None:
-    """A journal that is no journal has no owner: its folder is removed, and the others are looked at."""
-    settings = settings_in(tmp_path)
-    for name in ("r1", "r2"):
-        (settings.runs / name).mkdir(parents=True)
-        (settings.runs / name / "journal.jsonl").write_bytes(b"\0\0{{{")
-    assert [one.remains for one in recover(settings, Registry(), quiet)] == [[], []]
-    assert list(settings.runs.iterdir()) == []
+def test_an_old_folder_without_an_owner_is_removed(settings):
+    folder = settings.runs / ".r2.part"
+    folder.mkdir(parents=True)
+    os.utime(folder, (1, 1))
 
+    (result,) = run_recover(settings)
 
-def test_a_recovering_process_does_not_end_itself(tmp_path: Path) -> None:
-    """A process may have joined a run to look at it; when the run is dead and it recovers it, it goes on."""
-    settings = settings_in(tmp_path)
-    Journal(settings.runs / "r1" / "journal.jsonl", run="r1", label="me", owner=DEAD).close(
-        clean=False
-    )
-    Journal(
-        settings.runs / "r1" / "journal-looker.jsonl", run="r1", label="me", owner=ProcessId.own()
-    ).close(clean=False)
-    (found,) = recover(settings, Registry(), quiet)
-    assert (found.removed, found.remains) == ([], [])
-    assert recover(settings, Registry(), quiet) == []
-
-
-def test_the_keys_of_a_killed_probe_are_removed(tmp_path: Path) -> None:
-    """It removes them itself when its run dies; when both were killed at once they lie outside of the run's folder."""
-    settings = settings_in(tmp_path)
-    folder = tmp_path / "k8sha-probe-x"
-    folder.mkdir()
-    (folder / "order.json").write_text('{"headers": {"Authorization": "…"}}')
-    journal = Journal(settings.runs / "r1" / "journal.jsonl", run="r1", label="me", owner=DEAD)
-    number = journal.intent("process", place=str(folder), role="probe")
-    journal.made(number, pid=DEAD.pid, created=DEAD.created)
-    journal.close(clean=False)
-    recover(settings, Registry(), quiet, dry_run=True)
-    assert folder.exists()
-    (found,) = recover(settings, Registry(), quiet)
-    assert found.remains == []
+    assert not result.running
     assert not folder.exists()
 
 
-def test_an_engine_that_does_not_answer_makes_no_cluster_gone(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """The daemon of Docker is down, or this user may not ask it: what a killed run left on a kept kind cluster remains,
-    and so does the journal that knows of it. When it answers that no container is there, all is gone."""
-    fakes = kind_fakes.install(tmp_path / "bin", monkeypatch)
-    settings = settings_in(tmp_path)
-    kept = settings.fleets / "east"
-    kept.mkdir(parents=True)
-    ClusterState(
-        "east",
-        "kind",
-        str(kept),
-        "",
-        made=True,
-        details={"cluster": "k8sha-east-1", "engine": "docker"},
-    ).save()
-    place = settings.runs / "r1"
-    journal = Journal(place / "journal.jsonl", run="r1", label="me", owner=DEAD)
-    journal.intent("object", cluster="east", path="/api/v1/namespaces/x")
-    journal.intent("fault", cluster="east", on="Node n", undo=[])
-    journal.close(clean=False)
-    fakes.switch("down")
-    (found,) = recover(settings, Registry(), quiet)
-    assert found.removed == []
-    assert [one.partition(":")[0] for one in found.remains] == [
-        "faults on cluster east",
-        "objects on cluster east",
-    ]
-    assert "Cannot connect to the Docker daemon" in found.remains[0]
-    assert place.exists()
-    (fakes.state / "down").unlink()
-    (found,) = recover(settings, Registry(), quiet)
-    assert (found.removed, found.remains) == (
-        ["objects on cluster east: the cluster itself is gone"],
-        [],
-    )
-    assert not place.exists()
+def test_runs_with_corrupt_journals_are_removed(settings):
+    for name in ("r1", "r2"):
+        (settings.runs / name).mkdir(parents=True)
+        (settings.runs / name / "journal.jsonl").write_bytes(b"\0\0{{{")
+
+    results = run_recover(settings)
+
+    assert [result.remains for result in results] == [[], []]
+    assert list(settings.runs.iterdir()) == []
 
 
-def test_what_a_plan_took_is_given_back_when_the_cluster_is_gone(tmp_path: Path) -> None:
-    """A rule of the host's firewall outlives the clusters that the run made. A way back that fails remains, with what
-    to do if the cluster took it along."""
-    settings = settings_in(tmp_path)
-    folder = settings.runs / "r1"
-    place = folder / "clusters" / "east"
-    place.mkdir(parents=True)
-    ClusterState("east", "local", str(place), "", made=True).save()
-    journal = Journal(folder / "journal.jsonl", run="r1", label="me", owner=DEAD)
-    (folder / "fleet.json").write_text(
-        json.dumps({"clusters": {"east": FleetEntry(str(place)).as_dict()}})
-    )
-    cluster = Fleet.open(RunFolder(folder, Run("r1", "me", 0), DEAD, journal), Registry())["east"]
-    assert undo.begin(cluster, "Node n", [Undo("PATCH", "/api/v1/nodes/n")]) == 0
-    for name, program in (("path", ["touch", "there"]), ("workload", ["cat", "needed"])):
-        way = {"of": ACTION, "action": program, "folder": str(tmp_path)}
-        undo.begin(cluster, f"{name} of east", undo_spec=way, outlives_cluster=True)
-    journal.close(clean=False)
-    (found,) = recover(settings, Registry(), quiet, ways=WAYS)
-    assert found.removed == ["fault on path of east of cluster east"]
-    (remains,) = found.remains
-    assert "cat exited with code 1" in remains
-    assert f"delete {folder}" in remains
-    assert (tmp_path / "there").exists()
-    (tmp_path / "needed").touch()
-    (found,) = recover(settings, Registry(), quiet, ways=WAYS)
-    assert (found.remains, folder.exists()) == ([], False)
+def test_a_process_that_joined_the_run_recovers_it_without_killing_itself(settings, run_folder):
+    with killed_run(run_folder):
+        own_journal = Journal(
+            run_folder / "journal-observer.jsonl", run="r1", label="me", owner=ProcessId.own()
+        )
+        own_journal.close(clean=False)
+
+    (result,) = run_recover(settings)
+
+    assert result.removed == []
+    assert result.remains == []
+    assert run_recover(settings) == []
 
 
-def test_a_cluster_that_was_cut_off_is_reached_again(tmp_path: Path) -> None:
-    """The cluster does not answer: the network comes back all the same, by the plan, before anything is asked of the
-    API; and what needs all of it comes last."""
-    settings, done = settings_in(tmp_path), tmp_path / "done"
-    place = settings.runs / "r1" / "clusters" / "east"
-    place.mkdir(parents=True)
-    config = kubeconfig(place / "config", "http://127.0.0.1:9")
-    ClusterState("east", "context", str(place), str(config), "c").save()
-    journal = Journal(settings.runs / "r1" / "journal.jsonl", run="r1", label="me", owner=DEAD)
+class TestDeletedCluster:
+    @pytest.fixture(autouse=True)
+    def leftovers(self, run_folder):
+        with killed_run(run_folder) as journal:
+            journal.intent("object", cluster="east", path="/api/v1/namespaces/x")
+            journal.intent("fault", cluster="east", on="heartbeat of n", member=0)
 
-    def fault(on: str, **more: Any) -> None:
-        journal.intent("fault", cluster="east", uid="u", on=on, undo=[], **more)
+    def test_its_objects_and_faults_count_as_removed(self, settings, run_folder):
+        (result,) = run_recover(settings)
 
-    def note(way: Mapping[str, Any]) -> None:
-        assert done.exists()
-        done.write_text(f"{done.read_text()} {way['word']}")
+        assert result.removed == [CLUSTER_DELETED]
+        assert result.remains == []
+        assert not run_folder.exists()
 
-    fault("records", undo_spec={"of": "last", "word": "records"})
-    fault("users", undo_spec={"of": "last", "word": "users"})
-    fault(
-        "the path", undo_spec={"of": ACTION, "action": ["touch", "done"], "folder": str(tmp_path)}
-    )
-    fault("a label")
-    journal.close(clean=False)
-    (found,) = recover(
-        settings, Registry(), quiet, ways={**WAYS, "last": OutOfClusterUndo(note, last=True)}
-    )
-    assert found.removed == [
-        f"fault on {on} of cluster east" for on in ("the path", "users", "records")
-    ]
-    assert done.read_text() == " users records"
-    (remains,) = found.remains
-    assert remains.startswith("fault on a label of cluster east")
+    def test_a_dry_run_keeps_the_journal(self, settings, run_folder):
+        results = run_recover(settings, dry_run=True)
+
+        assert len(results) == 1
+        assert run_folder.exists()
 
 
-def test_a_fault_is_undone_although_the_handlers_of_a_system_cannot_be_loaded(
-    tmp_path: Path,
-) -> None:
-    class WithBrokenSystem(dict):
-        def __len__(self):
-            raise ImportError("a broken system")
+class TestKilledProbe:
+    @pytest.fixture
+    def probe_folder(self, tmp_path, run_folder):
+        """Holds the probe's credentials, and is outside the run's folder."""
+        folder = tmp_path / "k8sha-probe-x"
+        folder.mkdir()
+        (folder / "order.json").write_text('{"headers": {"Authorization": "…"}}')
 
-    settings = settings_in(tmp_path)
-    place = settings.runs / "r1" / "clusters" / "east"
-    place.mkdir(parents=True)
-    ClusterState(
-        "east", "context", str(place), str(kubeconfig(place / "config", "http://127.0.0.1:9")), "c"
-    ).save()
-    journal = Journal(settings.runs / "r1" / "journal.jsonl", run="r1", label="me", owner=DEAD)
-    way = {"of": ACTION, "action": ["touch", "done"], "folder": str(tmp_path)}
-    journal.intent("fault", cluster="east", uid="u", on="the path", undo=[], way=way)
-    journal.close(clean=False)
-    recover(settings, Registry(), quiet, ways=WithBrokenSystem({ACTION: WAYS[ACTION]}))
-    assert (tmp_path / "done").exists()
+        with killed_run(run_folder) as journal:
+            entry = journal.intent("process", place=str(folder), role="probe")
+            journal.made(entry, pid=DEAD_PROCESS.pid, created=DEAD_PROCESS.created)
+        return folder
+
+    def test_its_credentials_are_removed(self, settings, probe_folder):
+        (result,) = run_recover(settings)
+
+        assert result.remains == []
+        assert not probe_folder.exists()
+
+    def test_a_dry_run_keeps_its_folder(self, settings, probe_folder):
+        run_recover(settings, dry_run=True)
+
+        assert probe_folder.exists()
+
+
+class TestDockerIsDown:
+    @pytest.fixture(autouse=True)
+    def docker(self, tmp_path, monkeypatch, settings, run_folder):
+        details = {"cluster": "k8sha-east-1", "engine": "docker"}
+        save_cluster(settings.fleets, "kind", made=True, details=details)
+        with killed_run(run_folder) as journal:
+            journal.intent("object", cluster="east", path="/api/v1/namespaces/x")
+            journal.intent("fault", cluster="east", on="Node n", undo=[])
+
+        fakes = kind_fakes.install(tmp_path / "bin", monkeypatch)
+        fakes.switch("down")
+        return fakes
+
+    def test_a_kind_cluster_does_not_count_as_deleted(self, settings, run_folder):
+        (result,) = run_recover(settings)
+
+        subjects = [line.partition(":")[0] for line in result.remains]
+        assert subjects == ["faults on cluster east", "objects on cluster east"]
+        assert "Cannot connect to the Docker daemon" in result.remains[0]
+        assert result.removed == []
+        assert run_folder.exists()
+
+    def test_recovery_completes_once_docker_reports_no_container(
+        self, settings, run_folder, docker
+    ):
+        run_recover(settings)
+        (docker.state / "down").unlink()
+
+        (result,) = run_recover(settings)
+
+        assert result.removed == [CLUSTER_DELETED]
+        assert result.remains == []
+        assert not run_folder.exists()
+
+
+class TestFaultsThatOutliveTheirCluster:
+    """A rule of the host's firewall, for example, stays after the cluster is deleted."""
+
+    @pytest.fixture(autouse=True)
+    def faults(self, tmp_path, run_folder):
+        cluster_folder = save_cluster(run_folder / "clusters", "local", made=True)
+        fleet = {"clusters": {"east": FleetEntry(str(cluster_folder)).as_dict()}}
+        (run_folder / "fleet.json").write_text(json.dumps(fleet))
+        succeeds = undo_command(tmp_path, "touch", "undone")
+        fails = undo_command(tmp_path, "cat", "missing")
+
+        with killed_run(run_folder) as journal:
+            run = RunFolder(run_folder, Run("r1", "me", 0), DEAD_PROCESS, journal)
+            cluster = Fleet.open(run, Registry())["east"]
+            # A fault that ends with the cluster gets no journal entry.
+            assert undo.begin(cluster, "Node n", [Undo("PATCH", "/api/v1/nodes/n")]) == 0
+            undo.begin(cluster, "path of east", undo_spec=succeeds, outlives_cluster=True)
+            undo.begin(cluster, "workload of east", undo_spec=fails, outlives_cluster=True)
+
+    def test_are_undone(self, settings, tmp_path):
+        (result,) = run_recover(settings, ways=WAYS)
+
+        assert result.removed == ["fault on path of east of cluster east"]
+        assert (tmp_path / "undone").exists()
+
+    def test_a_failed_undo_is_reported_with_a_remedy(self, settings, run_folder):
+        (result,) = run_recover(settings, ways=WAYS)
+
+        (leftover,) = result.remains
+        assert "cat exited with code 1" in leftover
+        assert f"delete {run_folder}" in leftover
+
+    def test_the_next_recovery_repeats_a_failed_undo(self, settings, run_folder, tmp_path):
+        run_recover(settings, ways=WAYS)
+        (tmp_path / "missing").touch()
+
+        (result,) = run_recover(settings, ways=WAYS)
+
+        assert result.remains == []
+        assert not run_folder.exists()
+
+
+class TestUnreachableCluster:
+    @pytest.fixture(autouse=True)
+    def cluster(self, run_folder):
+        with unreachable_url() as url:
+            save_cluster(run_folder / "clusters", "context", url)
+            yield
+
+    def test_the_network_is_restored_before_the_handlers_marked_last(
+        self, settings, run_folder, tmp_path
+    ):
+        with killed_run(run_folder) as journal:
+            journal_fault(journal, "records", undo_spec={"of": "last", "name": "records"})
+            journal_fault(journal, "users", undo_spec={"of": "last", "name": "users"})
+            journal_fault(
+                journal, "the path", undo_spec=undo_command(tmp_path, "touch", "restored")
+            )
+            journal_fault(journal, "a label")
+        undone_last = []
+
+        def undo_last(spec):
+            assert (tmp_path / "restored").exists()
+            undone_last.append(spec["name"])
+
+        handlers = {**WAYS, "last": OutOfClusterUndo(undo_last, last=True)}
+
+        (result,) = run_recover(settings, ways=handlers)
+
+        (leftover,) = result.remains
+        assert result.removed == [
+            "fault on the path of cluster east",
+            "fault on users of cluster east",
+            "fault on records of cluster east",
+        ]
+        assert undone_last == ["users", "records"]
+        assert leftover.startswith("fault on a label of cluster east")
+
+    def test_a_fault_is_undone_although_another_system_cannot_be_loaded(
+        self, settings, run_folder, tmp_path
+    ):
+        class HandlersWithBrokenSystem(dict):
+            def __len__(self):
+                raise ImportError("a broken system")
+
+        with killed_run(run_folder) as journal:
+            journal_fault(
+                journal, "the path", undo_spec=undo_command(tmp_path, "touch", "restored")
+            )
+
+        run_recover(settings, ways=HandlersWithBrokenSystem({ACTION: WAYS[ACTION]}))
+
+        assert (tmp_path / "restored").exists()
 
 
 @pytest.mark.parametrize(
-    ("lost", "said"),
+    ("state_is_empty", "reason"),
     [(False, "unknown provider"), (True, "no cluster is described by")],
-    ids=["plugin", "lost"],
+    ids=["provider not installed", "empty state file"],
 )
-def test_a_run_that_cannot_be_recovered_does_not_stop_the_others(
-    tmp_path: Path, lost: bool, said: str
-) -> None:
-    """Its cluster is of a provider that a plugin brought, or a loss of power took the file that describes it."""
-    settings = settings_in(tmp_path)
-    for name in ("r1", "r2"):
-        journal = Journal(settings.runs / name / "journal.jsonl", run=name, label="me", owner=DEAD)
-        if name == "r2":
-            place = settings.runs / name / "clusters" / "east"
-            place.mkdir(parents=True)
-            ClusterState("east", "mine", str(place), "", made=True).save()
-            if lost:
-                (place / "cluster.json").write_text("")
-            journal.intent("cluster", cluster="east", provider="mine", place=str(place))
-        journal.close(clean=False)
-    newer, older = recover(settings, Registry(), quiet)
-    (remains,) = newer.remains
-    assert said in remains
-    assert (settings.runs / "r2").exists()
-    assert (older.run, older.remains, (settings.runs / "r1").exists()) == ("r1", [], False)
+def test_a_run_that_cannot_be_recovered_does_not_stop_the_others(settings, state_is_empty, reason):
+    with killed_run(settings.runs / "r1"), killed_run(settings.runs / "r2") as journal:
+        folder = save_cluster(settings.runs / "r2" / "clusters", "custom", made=True)
+        journal.intent("cluster", cluster="east", provider="custom", place=str(folder))
+    if state_is_empty:
+        (folder / "cluster.json").write_text("")
+
+    broken, recovered = run_recover(settings)
+
+    (leftover,) = broken.remains
+    assert reason in leftover
+    assert recovered.run == "r1"
+    assert recovered.remains == []
+    assert list(settings.runs.iterdir()) == [settings.runs / "r2"]
 
 
-class Named(BaseHTTPRequestHandler):
-    """An API server that says which cluster it is of."""
+class RecreatedClusterApi(BaseHTTPRequestHandler):
+    """Reports a new UID for kube-system, and rejects every write."""
 
-    def do_GET(self) -> None:
-        text = json.dumps({"metadata": {"name": "kube-system", "uid": "the new one"}}).encode()
+    def do_GET(self):
+        body = json.dumps({"metadata": {"name": "kube-system", "uid": "new"}}).encode()
         self.send_response(200)
         self.send_header("Content-Type", "application/json")
-        self.send_header("Content-Length", str(len(text)))
+        self.send_header("Content-Length", str(len(body)))
         self.end_headers()
-        self.wfile.write(text)
+        self.wfile.write(body)
 
-    def log_message(self, *args: object) -> None: ...
+    def log_message(self, *args): ...
 
 
-def test_a_fault_on_a_kept_cluster_that_was_made_anew_is_gone_with_the_old_one(
-    tmp_path: Path,
-) -> None:
-    """`k8sha down` and `k8sha up` after a run was killed: nothing is sent to the new cluster, and nothing remains."""
-    settings = settings_in(tmp_path)
-    kept, place = settings.fleets / "east", settings.runs / "r1"
-    kept.mkdir(parents=True)
-    provider: Any = SimpleNamespace(name="mine", gone=lambda _: False, faults=lambda _: None)
-    with served(ThreadingHTTPServer(("127.0.0.1", 0), Named)) as server:
-        config = kubeconfig(kept / "config", f"http://127.0.0.1:{server.server_port}")
-        ClusterState("east", "mine", str(kept), str(config), "c", made=True).save()
-        journal = Journal(place / "journal.jsonl", run="r1", label="me", owner=DEAD)
-        undoing = {"method": "PATCH", "path": "/api/v1/nodes/n", "body": {}}
-        journal.intent("fault", cluster="east", uid="the old one", on="Node n", undo=[undoing])
-        journal.close(clean=False)
-        (found,) = recover(settings, Registry([provider]), quiet)
-    assert found.remains == []
-    assert not place.exists()
+def test_no_undo_is_sent_to_a_recreated_cluster_of_the_same_name(settings, run_folder):
+    provider = SimpleNamespace(name="custom", gone=lambda _: False, faults=lambda _: None)
+    patch = {"method": "PATCH", "path": "/api/v1/nodes/n", "body": {}}
+    with killed_run(run_folder) as journal:
+        journal.intent("fault", cluster="east", uid="old", on="Node n", undo=[patch])
+
+    with served(ThreadingHTTPServer(("127.0.0.1", 0), RecreatedClusterApi)) as server:
+        save_cluster(settings.fleets, "custom", f"http://127.0.0.1:{server.server_port}", made=True)
+        (result,) = run_recover(settings, [provider])
+
+    assert result.remains == []
+    assert not run_folder.exists()

@@ -1,11 +1,10 @@
-"""The availability section, its drawings and the comparison of two runs, from probes of known course."""
+"""The availability section of the report, its timelines, and the comparison of two runs."""
 
 from __future__ import annotations
 
 import json
 import re
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
 
 import pytest
 from click.testing import CliRunner
@@ -18,315 +17,398 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.probes.outage import Outage
 from pytest_k8sha.reports.comparison.compare import compare
 from pytest_k8sha.reports.html import render
-from pytest_k8sha.reports.model import Totals
-from pytest_k8sha.reports.sections.availability import DRAWN, section
+from pytest_k8sha.reports.model import ClusterView, ReportModel, Totals
+from pytest_k8sha.reports.sections.availability import DRAWN, advice, section
 from pytest_k8sha.reports.sections.timeline import Timeline, interval
 from pytest_k8sha.reports.sections.timeline_svg import LEFT, RIGHT, WIDTH, draw
 from tests.thorough import examples
 from tests.unit import availability_sample as sample
 from tests.unit.reports.test_html import Page
 
-if TYPE_CHECKING:
-    from pathlib import Path
 
-    from pytest_k8sha.reports.model import ReportModel
+@pytest.fixture(scope="module")
+def record(tmp_path_factory):
+    return sample.write(tmp_path_factory.mktemp("now") / "record.jsonl", sample.COURSES, "r-now")
 
 
 @pytest.fixture(scope="module")
-def both(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, Path]:
-    """The record of a run and of an earlier one."""
-    folder = tmp_path_factory.mktemp("records")
-    now = sample.write(folder / "record.jsonl", sample.COURSES, "r-now")
-    return now, sample.write(folder / "earlier.jsonl", sample.earlier(), "r-earlier")
+def earlier_record(record):
+    return sample.write(record.with_name("earlier.jsonl"), sample.earlier(), "r-earlier")
 
 
 @pytest.fixture(scope="module")
-def model(both: tuple[Path, Path]) -> ReportModel:
-    return reports.load([both[0]])
+def model(record):
+    return reports.load([record])
 
 
-def line_of(model: ReportModel, check: str) -> Timeline:
+@pytest.fixture(scope="module")
+def earlier_model(earlier_record):
+    return reports.load([earlier_record])
+
+
+@pytest.fixture(scope="module")
+def html(record, tmp_path_factory):
+    return reports.make([record], tmp_path_factory.mktemp("report")).read_text()
+
+
+@pytest.fixture(scope="module")
+def page(html):
+    return Page(html)
+
+
+def timeline_of(model, check):
     result = next(result for result in model.results if result.check == check)
     return Timeline.read(result.timelines[0])
 
 
-def test_a_record_gives_back_what_the_probe_saw(model: ReportModel) -> None:
-    """Through record and report the figures stay those of the samples, to a tenth of a millisecond."""
-    for check, course in sample.COURSES.items():
-        outage, line = Outage(course.samples(), course.faults), line_of(model, check)
-        assert line.samples == len(outage.samples)
-        assert line.figures["downtime"] == pytest.approx(
-            (outage.total.lo, outage.total.hi), abs=1e-4
-        )
-        assert [w.lasted for w in line.windows] == [
-            pytest.approx((w.duration.lo, w.duration.hi), abs=1e-4)
-            for w in sorted(outage.windows, key=lambda w: -w.duration.lo)
-        ]
-        assert line.lost == outage.missed
-        assert sum(line.failed) == outage.failed
-        assert len(line.half) <= 241
+def with_results(model, results):
+    by_cluster = {}
+    for result in results:
+        by_cluster.setdefault(result.cluster, []).append(result)
+
+    clusters = [ClusterView(name, members) for name, members in by_cluster.items()]
+    return ReportModel(results, clusters, model.runs, model.digests)
 
 
-def test_verdicts_follow_from_the_samples(model: ReportModel) -> None:
-    """The four courses are failed, failed, inconclusive (the probe slept in the middle) and passed."""
-    found = {result.check: result.verdict for result in model.results}
-    assert found == {
+def approx_bounds(duration):
+    return pytest.approx((duration.lo, duration.hi), abs=1e-4)
+
+
+@pytest.mark.parametrize("check", sample.COURSES)
+class TestRecordedTimeline:
+    @pytest.fixture
+    def outage(self, check):
+        scenario = sample.COURSES[check]
+        return Outage(scenario.samples(), scenario.faults)
+
+    def test_keeps_the_numbers_of_samples(self, model, check, outage):
+        timeline = timeline_of(model, check)
+
+        assert timeline.samples == len(outage.samples)
+        assert timeline.lost == outage.missed
+        assert sum(timeline.failed) == outage.failed
+
+    def test_keeps_the_downtime_with_the_longest_window_first(self, model, check, outage):
+        longest_first = sorted(outage.windows, key=lambda window: -window.duration.lo)
+        expected = [approx_bounds(window.duration) for window in longest_first]
+
+        timeline = timeline_of(model, check)
+
+        assert timeline.figures["downtime"] == approx_bounds(outage.total)
+        assert [window.lasted for window in timeline.windows] == expected
+
+    def test_limits_the_number_of_latency_points(self, model, check):
+        assert len(timeline_of(model, check).half) <= 241
+
+
+def test_verdicts_follow_from_the_samples(model):
+    verdicts = {result.check: result.verdict for result in model.results}
+
+    assert verdicts == {
         "AVL-SVC-001": Verdict.FAILED,
         "AVL-SVC-002": Verdict.FAILED,
-        "AVL-CTL-003": Verdict.INCONCLUSIVE,
+        "AVL-CTL-003": Verdict.INCONCLUSIVE,  # the probe missed samples
         "AVL-SVC-003": Verdict.PASSED,
     }
 
 
-def test_the_drawing_is_to_scale(model: ReportModel) -> None:
-    """Sure and possible downtime, fault and objective stand where their moments are on the axis."""
-    line = line_of(model, "AVL-SVC-002")
-    picture = draw(line)
-
-    def moment(x: float) -> float:
-        return (x - LEFT) / (WIDTH - LEFT - RIGHT) * line.seconds
-
-    def spans(kind: str, height: float) -> list[tuple[float, float]]:
-        found = [b for b in picture.boxes if b.kind == kind and b.height == height]
-        return sorted((moment(b.x), moment(b.x + b.width)) for b in found)
-
-    slack = 0.01 * line.seconds
-    first, second = line.by_begin
-    sure, perhaps = spans("tl-down", 28), spans("tl-maybe", 28)
-    assert sure[0] == pytest.approx((first.start[1], first.end[0]), abs=slack)
-    assert perhaps[0] == pytest.approx((first.start[0], first.end[1]), abs=slack)
-    assert perhaps[1] == pytest.approx((second.start[0], second.end[1]), abs=slack)
-    assert spans("tl-fault", 8)[0] == pytest.approx((10.0, 10.4), abs=slack)
-    assert spans("tl-hold", 8) == [pytest.approx((10.0, 40.0), abs=slack)]
-    assert spans("tl-limit", 4) == [pytest.approx((10.0, 15.0), abs=slack)]
-    assert "down from" in picture.words
+def drawn_spans(timeline, kind, height):
+    """Returns the start and end of each matching box, converted back to seconds."""
+    seconds_per_unit = timeline.seconds / (WIDTH - LEFT - RIGHT)
+    spans = []
+    for box in draw(timeline).boxes:
+        if box.kind == kind and box.height == height:
+            start = (box.x - LEFT) * seconds_per_unit
+            spans.append((start, start + box.width * seconds_per_unit))
+    return sorted(spans)
 
 
-def test_an_outage_of_a_moment_can_be_seen() -> None:
-    """A window far thinner than a unit of the drawing is drawn all the same; nothing leaves the drawing."""
-    data = {
-        "seconds": 3600,
-        "windows": [{"start": [1800, 1800.01], "end": [1800.02, 1800.05], "lo": 0.01, "hi": 0.05}],
-    }
-    picture = draw(Timeline.read(data))
-    assert min(b.width for b in picture.boxes if b.kind in {"tl-down", "tl-maybe"}) >= 2
-    assert all(b.x >= LEFT and b.x + b.width <= WIDTH for b in picture.boxes)
+def approx_span(timeline, start, end):
+    return pytest.approx((start, end), abs=0.01 * timeline.seconds)
 
 
-numbers = st.one_of(st.none(), st.floats(), st.integers(-(10**9), 10**9), st.text(max_size=3))
-anything = st.one_of(
-    numbers,
-    st.lists(numbers, max_size=3),
-    st.dictionaries(st.text(max_size=3), numbers, max_size=2),
-)
-KEYS = [
-    "subject",
-    "seconds",
-    "rate",
-    "outcomes",
-    "figures",
-    "windows_all",
-    "faults",
-    "windows",
-    "objective",
-    "strip",
-]
-
-
-@examples(18, 600)
-@given(
-    st.fixed_dictionaries(
-        {},
-        optional={
-            **dict.fromkeys(KEYS, anything),
-            "faults": st.lists(
-                st.fixed_dictionaries({"name": anything, "start": numbers, "end": numbers}),
-                max_size=9,
-            ),
-            "windows": st.lists(
-                st.fixed_dictionaries(
-                    {"start": st.lists(numbers, max_size=3), "end": st.lists(numbers, max_size=3)}
-                ),
-                max_size=5,
-            ),
-            "strip": st.fixed_dictionaries(
-                {
-                    "step": numbers,
-                    "half": st.lists(numbers),
-                    "most": st.lists(numbers),
-                    "failed": st.lists(numbers),
-                }
-            ),
-            "objective": st.lists(
-                st.fixed_dictionaries({"limit": numbers, "unit": st.just("s"), "verdict": numbers})
-            ),
-        },
+def malformed_timelines():
+    scalar = st.one_of(st.none(), st.floats(), st.integers(-(10**9), 10**9), st.text(max_size=3))
+    short_list = st.lists(scalar, max_size=3)
+    series = st.lists(scalar)
+    anything = st.one_of(
+        scalar, short_list, st.dictionaries(st.text(max_size=3), scalar, max_size=2)
     )
-)
-def test_whatever_a_record_holds_is_drawn_or_left_out(data: dict[str, Any]) -> None:
-    """No data of a record breaks the report, and no clause without a known verdict is a pass."""
-    line = Timeline.read(data)
-    picture = draw(line)
-    assert all(re.fullmatch(r"-?[0-9.e+-]+", str(b.x)) for b in picture.boxes)
-    assert Verdict.PASSED not in {d.verdict for d in line.objective}
 
+    def mapping(**fields):
+        return st.fixed_dictionaries(fields)
 
-def test_the_page_has_a_row_for_each_probe(both: tuple[Path, Path], tmp_path: Path) -> None:
-    """Fault, objective, interval and verdict are words in the summary of a fold; the drawing says itself in words; the
-    page stays one that loads nothing and needs no script."""
-    text = reports.make([both[0]], tmp_path).read_text()
-    page = Page(text)
-    rows = re.findall(r'<details class="av".*?</summary>', text, re.DOTALL)
-    assert len(rows) == 4
-    shown = [" ".join(re.sub("<[^>]+>", " ", row).split()) for row in rows]
-    assert "node west-node-2 is stopped" in shown[1]
-    for words in ("downtime &lt;= 5s", "[12.8, 14.29] s", "failed"):
-        assert words in shown[1]
-    pictures = [
-        svg
-        for svg in page.all("svg")
-        if svg.get("role") == "img" and "tl-svg" in svg.get("class", "")
-    ]
-    assert len(pictures) == 4
-    assert "down from" in pictures[0]["aria-label"]
-    assert not [a for _, a in page.tags if "style" in a]
-    assert len(page.ids) == len(set(page.ids))
-    assert "3f3f3f3f" in page.text
-
-
-@pytest.mark.parametrize(
-    ("passed", "failed", "open_", "said"),
-    [
-        (79, 21, 0, "Fewer than 80"),
-        (80, 20, 0, "Fewer than 95"),
-        (94, 6, 0, "Fewer than 95"),
-        (95, 5, 0, "95 per cent or more"),
-        (95, 0, 5, "95 per cent or more"),
-        (10, 0, 0, "All that was evaluated"),
-        (0, 0, 0, "Nothing was evaluated"),
-    ],
-)
-def test_advice_follows_the_band(passed: int, failed: int, open_: int, said: str) -> None:
-    """Below 80, below 95, from 95 on; what is open does not count as passed."""
-    from pytest_k8sha.reports.sections.availability import advice
-
-    totals = Totals()
-    totals.counts.update(
-        {Verdict.PASSED: passed, Verdict.FAILED: failed, Verdict.INCONCLUSIVE: open_}
+    fields = dict.fromkeys(
+        ["subject", "seconds", "rate", "outcomes", "figures", "windows_all"], anything
     )
-    assert advice(totals).startswith(said)
+    fields["faults"] = st.lists(mapping(name=anything, start=scalar, end=scalar), max_size=9)
+    fields["windows"] = st.lists(mapping(start=short_list, end=short_list), max_size=5)
+    fields["strip"] = mapping(step=scalar, half=series, most=series, failed=series)
+    fields["objective"] = st.lists(mapping(limit=scalar, unit=st.just("s"), verdict=scalar))
+    return st.fixed_dictionaries({}, optional=fields)
 
 
-def test_the_three_worst_come_first(model: ReportModel) -> None:
-    """By severity; only availability counts."""
-    worse = [
-        replace(r, severity="critical") if r.check == "AVL-SVC-001" else r for r in model.results
-    ]
-    other = replace(
-        model.results[0], check="TEN-ACC-001", suite="tenancy", verdict=Verdict.FAILED, timelines=()
-    )
-    found = section([*worse, other])
-    assert found
-    assert [row.check for row in found.worst] == ["AVL-SVC-001", "AVL-SVC-002"]
-    assert found.totals.total == 4
-    assert section([other]) is None
+class TestDrawing:
+    @pytest.fixture
+    def timeline(self, model):
+        return timeline_of(model, "AVL-SVC-002")
+
+    def test_certain_downtime_spans_the_inner_bounds(self, timeline):
+        window = timeline.by_begin[0]
+
+        spans = drawn_spans(timeline, "tl-down", height=28)
+
+        assert spans[0] == approx_span(timeline, window.start[1], window.end[0])
+
+    def test_possible_downtime_spans_the_outer_bounds(self, timeline):
+        first, second = timeline.by_begin
+
+        spans = drawn_spans(timeline, "tl-maybe", height=28)
+
+        assert spans[0] == approx_span(timeline, first.start[0], first.end[1])
+        assert spans[1] == approx_span(timeline, second.start[0], second.end[1])
+
+    def test_the_fault_is_drawn_to_scale(self, timeline):
+        assert drawn_spans(timeline, "tl-fault", height=8)[0] == approx_span(timeline, 10.0, 10.4)
+        assert drawn_spans(timeline, "tl-hold", height=8) == [approx_span(timeline, 10.0, 40.0)]
+
+    def test_the_objective_is_drawn_to_scale(self, timeline):
+        assert drawn_spans(timeline, "tl-limit", height=4) == [approx_span(timeline, 10.0, 15.0)]
+
+    def test_has_a_text_alternative(self, timeline):
+        assert "down from" in draw(timeline).words
+
+    def test_a_very_short_outage_is_visible(self):
+        window = {"start": [1800, 1800.01], "end": [1800.02, 1800.05], "lo": 0.01, "hi": 0.05}
+
+        boxes = draw(Timeline.read({"seconds": 3600, "windows": [window]})).boxes
+
+        assert min(box.width for box in boxes if box.kind in {"tl-down", "tl-maybe"}) >= 2
+        assert all(box.x >= LEFT and box.x + box.width <= WIDTH for box in boxes)
+
+    @examples(18, 600)
+    @given(malformed_timelines())
+    def test_malformed_data_gives_finite_coordinates_and_no_pass(self, data):
+        timeline = Timeline.read(data)
+
+        boxes = draw(timeline).boxes
+
+        assert all(re.fullmatch(r"-?[0-9.e+-]+", str(box.x)) for box in boxes)
+        assert Verdict.PASSED not in {clause.verdict for clause in timeline.objective}
 
 
-def test_a_report_of_many_timelines_stays_small(model: ReportModel) -> None:
-    """What is beyond the drawings keeps its figures; the page stays below its bound."""
-    results = [
-        replace(model.results[n % 4], nodeid=f"t{n}", cluster=f"c{n % 9}") for n in range(180)
-    ]
-    found = section(results)
-    assert found
-    assert sum(course.picture is not None for course in found.courses) == DRAWN
-    page = render(replace_results(model, results))
-    assert len(page) < 10_000_000
-    assert "Not drawn" in page
+def row_texts(html):
+    rows = re.findall(r'<details class="av".*?</summary>', html, re.DOTALL)
+    return [" ".join(re.sub("<[^>]+>", " ", row).split()) for row in rows]
 
 
-def replace_results(model: ReportModel, results: list[Any]) -> ReportModel:
-    from pytest_k8sha.reports.model import ClusterView, ReportModel
+class TestPage:
+    def test_has_a_row_for_each_probe(self, html):
+        assert len(row_texts(html)) == 4
 
-    clusters = [
-        ClusterView(name, [r for r in results if r.cluster == name])
-        for name in {r.cluster for r in results}
-    ]
-    return ReportModel(results, clusters, model.runs, model.digests)
+    def test_a_row_shows_the_fault_objective_measurement_and_verdict(self, html):
+        row = row_texts(html)[1]
+
+        assert "node west-node-2 is stopped" in row
+        assert "downtime &lt;= 5s" in row
+        assert "[12.8, 14.29] s" in row
+        assert "failed" in row
+
+    def test_has_an_accessible_image_for_each_probe(self, page):
+        images = [
+            svg
+            for svg in page.all("svg")
+            if svg.get("role") == "img" and "tl-svg" in svg.get("class", "")
+        ]
+
+        assert len(images) == 4
+        assert "down from" in images[0]["aria-label"]
+
+    def test_has_no_inline_styles(self, page):
+        assert [tag for tag, attributes in page.tags if "style" in attributes] == []
+
+    def test_has_unique_ids(self, page):
+        assert len(page.ids) == len(set(page.ids))
+
+    def test_shows_the_digest_of_the_samples(self, page):
+        assert "3f3f3f3f" in page.text
+
+    def test_limits_the_number_of_drawings_to_stay_small(self, model):
+        results = [
+            replace(model.results[n % 4], nodeid=f"t{n}", cluster=f"c{n % 9}") for n in range(180)
+        ]
+
+        rows = section(results).courses
+        html = render(with_results(model, results))
+
+        assert sum(row.picture is not None for row in rows) == DRAWN
+        assert len(html) < 10_000_000
+        assert "Not drawn" in html
 
 
-def test_what_changed_since_an_earlier_run(both: tuple[Path, Path]) -> None:
-    """A verdict that turned, a check that is gone, and figures whose intervals do not meet; those that meet say
-    nothing."""
-    found = compare(reports.load([both[0]]), reports.load([both[1]]))
-    assert [(c.check, c.before, c.now) for c in found.better] == [
-        ("AVL-SVC-003", Verdict.FAILED, Verdict.PASSED)
-    ]
-    assert [(c.check, c.now) for c in found.gone] == [("AVL-OLD-001", None)]
-    assert found.worse == []
-    assert {(m.subject, m.figure) for m in found.figures_worse} >= {
-        ("Service shop/cart", "downtime"),
-        ("Service shop/cart", "recovery"),
-        ("Service shop/cart", "error_rate"),
-    }
-    assert "AVL-SVC-001" not in {m.check for m in found.figures_worse + found.figures_better}
-    assert found.trusted
-    back = compare(reports.load([both[1]]), reports.load([both[0]]))
-    assert [(c.check, c.now) for c in back.worse] == [("AVL-SVC-003", Verdict.FAILED)]
-    assert [c.check for c in back.new] == ["AVL-OLD-001"]
-
-
-def test_a_subject_that_was_asked_several_times_is_compared_each_time(model: ReportModel) -> None:
-    """By two parameters of a check, and twice in one of them: what got worse in the first is not hidden by the last."""
-
-    def seen(*seconds: float) -> ReportModel:
-        lines = [{"subject": "api", "figures": {"longest": [value, value]}} for value in seconds]
-        timelines = {"t.py::x[a]": (lines[0],), "t.py::x[b]": tuple(lines[1:])}
-        one = model.results[0]
-        return replace_results(
-            model,
-            [replace(one, nodeid=nodeid, timelines=found) for nodeid, found in timelines.items()],
+class TestSummary:
+    @pytest.fixture
+    def tenancy_failure(self, model):
+        return replace(
+            model.results[0],
+            check="TEN-ACC-001",
+            suite="tenancy",
+            verdict=Verdict.FAILED,
+            timelines=(),
         )
 
-    for now in ((60.0, 1.0, 1.0), (1.0, 60.0, 1.0), (1.0, 1.0, 60.0)):
-        found = compare(seen(*now), seen(1.0, 1.0, 1.0))
-        assert ([one.now for one in found.figures_worse], found.compared) == ([(60.0, 60.0)], 3)
-
-
-def test_an_earlier_record_that_was_changed_proves_nothing(
-    both: tuple[Path, Path], tmp_path: Path
-) -> None:
-    """The page and the terminal say so."""
-    changed = tmp_path / "earlier.jsonl"
-    changed.write_bytes(
-        both[1].read_bytes().replace(b'"verdict":"failed"', b'"verdict":"passed"', 1)
+    @pytest.mark.parametrize(
+        ("passed", "failed", "inconclusive", "opening"),
+        [
+            (79, 21, 0, "Fewer than 80"),
+            (80, 20, 0, "Fewer than 95"),
+            (94, 6, 0, "Fewer than 95"),
+            (95, 5, 0, "95 per cent or more"),
+            (95, 0, 5, "95 per cent or more"),
+            (10, 0, 0, "All that was evaluated"),
+            (0, 0, 0, "Nothing was evaluated"),
+        ],
     )
-    args = ["report", str(both[0]), "-o", str(tmp_path), "--compare", str(changed)]
-    done = CliRunner().invoke(app, args)
-    assert done.exit_code == 0, done.output
-    assert "so the comparison is unreliable" in done.output
-    assert "so the comparison is unreliable" in (tmp_path / "index.html").read_text()
+    def test_the_advice_depends_on_the_pass_rate(self, passed, failed, inconclusive, opening):
+        totals = Totals()
+        totals.counts.update(
+            {Verdict.PASSED: passed, Verdict.FAILED: failed, Verdict.INCONCLUSIVE: inconclusive}
+        )
+
+        assert advice(totals).startswith(opening)
+
+    def test_availability_failures_are_ranked_by_severity(self, model, tenancy_failure):
+        results = {result.check: result for result in model.results}
+        results["AVL-SVC-001"] = replace(results["AVL-SVC-001"], severity="critical")
+
+        summary = section([*results.values(), tenancy_failure])
+
+        assert [row.check for row in summary.worst] == ["AVL-SVC-001", "AVL-SVC-002"]
+
+    def test_other_suites_are_not_counted(self, model, tenancy_failure):
+        assert section([*model.results, tenancy_failure]).totals.total == 4
+
+    def test_is_omitted_without_availability_results(self, tenancy_failure):
+        assert section([tenancy_failure]) is None
 
 
-def test_the_command_compares(both: tuple[Path, Path], tmp_path: Path) -> None:
-    """`k8sha report RECORD --compare EARLIER` says what is worse, as text and as JSON; a path that is none is a usage
-    error."""
-    args = ["report", str(both[0]), "-o", str(tmp_path), "--compare", str(both[1])]
-    short = CliRunner().invoke(app, args).output
-    assert re.search(r"since the earlier run: .* \d measurements? worse", short), short
-    done = CliRunner().invoke(app, [*args, "--details"])
-    assert done.exit_code == 0, done.output
-    assert "0 verdicts worse, 1 better, 1 gone" in done.output
-    assert "worse: downtime of Service shop/cart: [0.95, 2.2] s, now [12.8, 14.29] s" in done.output
-    assert "Since the earlier run" in (tmp_path / "index.html").read_text()
-    data = json.loads(CliRunner().invoke(app, [*args, "--json"]).output)
-    assert data["comparison"]["better"][0]["check"] == "AVL-SVC-003"
-    assert data["availability"]["totals"]["failed"] == 2
-    assert CliRunner().invoke(app, [*args[:-1], str(tmp_path / "none")]).exit_code == 2
+def with_three_measurements(model, seconds):
+    """Returns a report in which one test measured the subject once, and another twice."""
+    first, *others = [
+        {"subject": "api", "figures": {"longest": [value, value]}} for value in seconds
+    ]
+    once = replace(model.results[0], nodeid="t.py::x[a]", timelines=(first,))
+    twice = replace(model.results[0], nodeid="t.py::x[b]", timelines=tuple(others))
+    return with_results(model, [once, twice])
+
+
+class TestComparison:
+    @pytest.fixture
+    def comparison(self, model, earlier_model):
+        return compare(model, earlier_model)
+
+    def test_a_check_that_now_passes_is_better(self, comparison):
+        (change,) = comparison.better
+
+        assert change.check == "AVL-SVC-003"
+        assert change.before is Verdict.FAILED
+        assert change.now is Verdict.PASSED
+        assert comparison.worse == []
+
+    def test_a_check_that_now_fails_is_worse(self, model, earlier_model):
+        (change,) = compare(earlier_model, model).worse
+
+        assert change.check == "AVL-SVC-003"
+        assert change.now is Verdict.FAILED
+
+    def test_a_removed_check_is_listed(self, comparison):
+        (change,) = comparison.gone
+
+        assert change.check == "AVL-OLD-001"
+        assert change.now is None
+
+    def test_an_added_check_is_listed(self, model, earlier_model):
+        (change,) = compare(earlier_model, model).new
+
+        assert change.check == "AVL-OLD-001"
+
+    def test_measurements_with_higher_disjoint_intervals_are_worse(self, comparison):
+        figures = {
+            change.figure
+            for change in comparison.figures_worse
+            if change.subject == "Service shop/cart"
+        }
+
+        assert figures >= {"downtime", "recovery", "error_rate"}
+
+    def test_measurements_with_overlapping_intervals_are_unchanged(self, comparison):
+        changes = comparison.figures_worse + comparison.figures_better
+
+        assert "AVL-SVC-001" not in {change.check for change in changes}
+
+    def test_intact_records_are_trusted(self, comparison):
+        assert comparison.trusted
+
+    @pytest.mark.parametrize(
+        "seconds", [(60.0, 1.0, 1.0), (1.0, 60.0, 1.0), (1.0, 1.0, 60.0)], ids=str
+    )
+    def test_each_measurement_of_a_subject_is_compared(self, model, seconds):
+        earlier = with_three_measurements(model, (1.0, 1.0, 1.0))
+
+        comparison = compare(with_three_measurements(model, seconds), earlier)
+
+        assert comparison.compared == 3
+        assert [change.now for change in comparison.figures_worse] == [(60.0, 60.0)]
+
+
+class TestReportCommand:
+    @pytest.fixture
+    def compare_with(self, record, tmp_path):
+        def invoke(earlier, *options):
+            arguments = ["report", str(record), "-o", str(tmp_path), "--compare", str(earlier)]
+            return CliRunner().invoke(app, [*arguments, *options])
+
+        return invoke
+
+    def test_summarizes_the_changes(self, compare_with, earlier_record):
+        result = compare_with(earlier_record)
+
+        assert re.search(r"since the earlier run: .* \d measurements? worse", result.output)
+
+    def test_details_list_each_change(self, compare_with, earlier_record, tmp_path):
+        result = compare_with(earlier_record, "--details")
+
+        assert result.exit_code == 0, result.output
+        assert "0 verdicts worse, 1 better, 1 gone" in result.output
+        assert (
+            "worse: downtime of Service shop/cart: [0.95, 2.2] s, now [12.8, 14.29] s"
+            in result.output
+        )
+        assert "Since the earlier run" in (tmp_path / "index.html").read_text()
+
+    def test_json_has_the_comparison_and_the_totals(self, compare_with, earlier_record):
+        report = json.loads(compare_with(earlier_record, "--json").output)
+
+        assert report["comparison"]["better"][0]["check"] == "AVL-SVC-003"
+        assert report["availability"]["totals"]["failed"] == 2
+
+    def test_a_missing_record_is_a_usage_error(self, compare_with, tmp_path):
+        assert compare_with(tmp_path / "missing").exit_code == 2
+
+    def test_warns_of_a_tampered_record(self, compare_with, earlier_record, tmp_path):
+        original = earlier_record.read_bytes()
+        tampered = tmp_path / "earlier.jsonl"
+        tampered.write_bytes(original.replace(b'"verdict":"failed"', b'"verdict":"passed"', 1))
+
+        result = compare_with(tampered)
+
+        assert result.exit_code == 0, result.output
+        assert "so the comparison is unreliable" in result.output
+        assert "so the comparison is unreliable" in (tmp_path / "index.html").read_text()
 
 
 @pytest.mark.parametrize(
-    ("value", "unit", "shown"),
+    ("bounds", "unit", "text"),
     [
         ((0.9512, 2.2), "s", "[0.951, 2.2] s"),
         ((0.01, 0.01), "%", "1 %"),
@@ -335,8 +417,5 @@ def test_the_command_compares(both: tuple[Path, Path], tmp_path: Path) -> None:
         ((0.0, 120.4), "s", "[0, 120] s"),
     ],
 )
-def test_intervals_for_people(
-    value: tuple[float | None, float | None], unit: str, shown: str
-) -> None:
-    """Short figures; an end that nothing bounds is no number."""
-    assert interval(value, unit) == shown
+def test_an_interval_is_rounded_for_display(bounds, unit, text):
+    assert interval(bounds, unit) == text
