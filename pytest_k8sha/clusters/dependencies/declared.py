@@ -61,7 +61,6 @@ MAX_UNRESOLVED = 1_000
 _MAX_ANNOTATION = 200_000  # all annotations of an object may have 256 KiB
 # The limit in bytes for a decompressed annotation, which may be a decompression bomb.
 _MAX_UNPACKED = 2**25
-# The path of the pod template in each kind of workload.
 _WORKLOADS = {"Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob"}
 # The kinds to list, by API version. ReplicaSets only link pods to their Deployments.
 _KINDS = {

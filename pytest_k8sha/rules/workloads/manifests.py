@@ -13,7 +13,11 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.model import Inventory
 
 # The path of the pod template in each kind that is not a workload.
-_TEMPLATES = {kind: path for (group, kind), path in TEMPLATE_PATHS.items() if group != "apps"}
+_TEMPLATES = {
+    kind: "".join(f"{key}." for key in path)
+    for (group, kind), path in TEMPLATE_PATHS.items()
+    if group != "apps"
+}
 
 
 class Manifests(Protocol):
@@ -48,7 +52,7 @@ def for_all_pods(
     for result in rule(manifests.other_pods):
         if result.object and result.object.kind in kinds:
             # The rule saw a spec.template. Name the path that the manifest really has.
-            template = "".join(f"{key}." for key in _TEMPLATES[result.object.kind])
+            template = _TEMPLATES[result.object.kind]
             field = result.location.field.replace("spec.template.", template)
             remedy = result.remedy.replace("spec.template.", template)
             yield replace(result, location=Location(field), remedy=remedy)

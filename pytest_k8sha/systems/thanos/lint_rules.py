@@ -237,8 +237,8 @@ def _stores_copies(receive: Container, flags: list[Setting]) -> bool:
     arguments: list[str] = []
     for pod in receive.pod.scope.pods:
         arguments.extend(" ".join(container.argv) for container in pod.containers)
-    factor = flag_value(" ".join(arguments).split(), "--receive.replication-factor")
-    return bool(re.match("[2-9]", factor or ""))
+    factors = [flag_value(line.split(), "--receive.replication-factor") for line in arguments]
+    return any(re.match("[2-9]", factor) for factor in factors if factor)
 
 
 def _seconds(period: str) -> float:

@@ -64,7 +64,10 @@ class Installation:
         flags = [flag for flag in parse_flags(self._arguments) if flag.name == f"--{name}"]
         if not flags:
             return ""
-        return flags[-1].value if flags[-1].has_equals_sign else flags[-1].value or "true"
+
+        last = flags[-1]
+        is_switch = not last.value and not last.has_equals_sign
+        return "true" if is_switch else last.value
 
     def is_enabled(self, name: str) -> bool | None:
         """Returns a boolean flag of the server; None if the server is unknown."""

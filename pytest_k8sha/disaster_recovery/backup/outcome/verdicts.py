@@ -12,7 +12,7 @@ from pytest_k8sha.core.kubernetes.endpoints import ready_endpoints, service_sele
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_status import waiting_reason
 from pytest_k8sha.core.kubernetes.pod_templates import template_of
-from pytest_k8sha.core.kubernetes.ports import target_of, target_port_number
+from pytest_k8sha.core.kubernetes.ports import target_container, target_of
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
@@ -288,7 +288,7 @@ class RestoreVerdicts:
         unknown = []
         for port in service["spec"].get("ports") or ():
             target = target_of(port)
-            is_resolved = any(target_port_number(port, pod["spec"]) for pod in pods)
+            is_resolved = any(target_container(port, pod["spec"]) for pod in pods)
             if isinstance(target, str) and not is_resolved:
                 unknown.append(target)
         return unknown
