@@ -165,6 +165,10 @@ MEMBERS = {
     },
     "faults.probes.clients.grpc_client": {"GrpcClient.ask": "send"},
     "faults.probes.clients.pod_client": {"PodProbeClient.ask": "send"},
+    "clusters.cluster": {
+        "Cluster.only_read": "is_read_only",
+        "Cluster.remains": "deletion_blockers",
+    },
 }
 """By current module: each earlier member, and its current name or an adapter. That is ``:NAME`` in
 `pytest_k8sha._compat.calls`, or ``MODULE:NAME`` in another module of this package. If the member or function still

@@ -84,7 +84,7 @@ class Cluster(
     returned. ``namespace`` defaults to the test's own namespace. `user` and `service_account` give other
     identities.
 
-    Everything is read on first use. With ``ends`` the cluster and its objects are deleted after the run, so the
+    Everything is read on first use. With ``ephemeral`` the cluster and its objects are deleted after the run, so the
     journal holds only changes outside it.
     """
 
@@ -96,7 +96,7 @@ class Cluster(
         run: Run,
         private: Path,
         journal: Journal | None = None,
-        ends: bool = False,
+        ephemeral: bool = False,
         ceiling: Impact | None = None,
         metadata_service: str | None = None,
     ) -> None:
@@ -118,7 +118,7 @@ class Cluster(
             cluster=state.name,
             ceiling=self.ceiling,
             run=run,
-            journal=None if ends else journal,
+            journal=None if ephemeral else journal,
             look=lambda namespace: self.client.look(namespace),
         )
 
@@ -133,7 +133,7 @@ class Cluster(
         return self._private
 
     @property
-    def only_read(self) -> bool:
+    def is_read_only(self) -> bool:
         """Whether this is an existing cluster on which the run cannot change anything."""
         return not self.state.made and self.ceiling < Impact.EXERCISE
 
@@ -576,18 +576,18 @@ class Cluster(
                 describe=lambda _: "it still exists",
             )
         except WaitTimeout as error:
-            problem = f"namespace {name} is stuck after {error.waited:.0f} s: {self.remains(name)}"
+            problem = f"namespace {name} is stuck after {error.waited:.0f} s: {self.deletion_blockers(name)}"
             remedy = "remove the finalizers named here if their controller is gone"
             raise EnvironmentFailure(problem, remedy=remedy) from error
 
-    def remains(self, namespace: str) -> str:
+    def deletion_blockers(self, namespace: str) -> str:
         """Returns what blocks the deletion of a namespace, from its status conditions.
 
         For example::
 
             name = cluster.create_namespace()
             cluster.delete_namespace(name, wait=False)
-            print(cluster.remains(name))
+            print(cluster.deletion_blockers(name))
         """
         namespace_object = self.resource("v1", "Namespace").find(namespace) or {}
         messages = [c.get("message", "") for c in true_conditions(namespace_object)]

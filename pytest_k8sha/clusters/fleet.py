@@ -58,7 +58,7 @@ class Fleet(Mapping[str, Cluster]):
                 run=folder.run,
                 private=folder.private,
                 journal=folder.journal,
-                ends=state.made and not entry.reused,  # the journal already lists the cluster
+                ephemeral=state.made and not entry.reused,  # the journal already lists the cluster
                 ceiling=Impact.parse(entry.ceiling) if entry.ceiling else None,
                 metadata_service=entry.metadata_service,
             )

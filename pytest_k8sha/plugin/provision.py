@@ -78,7 +78,7 @@ def _create(session: Session, folder: RunFolder) -> Fleet:
         _provide(session, folder)
         opened = _open(session, folder)
         for cluster in opened.values():
-            cluster.retries.enabled = cluster.only_read
+            cluster.retries.enabled = cluster.is_read_only
 
         _check_reachable(session, opened)
         _set_up(session, opened)

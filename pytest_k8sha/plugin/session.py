@@ -396,7 +396,7 @@ class Session:
 
     def finds_tenants(self, cluster: Cluster) -> bool:
         """Returns whether undeclared tenants are discovered on the cluster instead of created."""
-        return self.checks and (cluster.only_read or cluster.state.provider == "twin")
+        return self.checks and (cluster.is_read_only or cluster.state.provider == "twin")
 
     def unpromised(self, name: str, requirements: Iterable[str]) -> list[str]:
         """Describes each requirement that the model of one of the cluster's tenants does not promise."""

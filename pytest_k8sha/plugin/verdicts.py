@@ -97,9 +97,9 @@ class Verdicts:
         for name in names:
             cluster = session.cluster(name)
             case.connected = True
-            if cluster.only_read or cluster.state.provider == "twin":
+            if cluster.is_read_only or cluster.state.provider == "twin":
                 self._read_only[name] = cluster
-            if cluster.only_read and case.is_bundled:
+            if cluster.is_read_only and case.is_bundled:
                 cluster.retries.enabled = True
                 self._retrying.append(cluster.retries)
             require_of_cluster(session, name, case.needs)

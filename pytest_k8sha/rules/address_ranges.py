@@ -143,7 +143,7 @@ def cluster_reader(cluster: Cluster) -> Reader:
         if api_version is None:
             return []
 
-        if cluster.only_read and not name:
+        if cluster.is_read_only and not name:
             cached = cluster.snapshot.cached(api_version, kind)
             if cached:
                 return cached

@@ -102,7 +102,7 @@ def manifest_backup(cluster: Cluster, restore_plan: Plan, private_folder: Path) 
     from pytest_k8sha.core.errors import NotEvaluated
     from pytest_k8sha.suites.restore import manifests
 
-    if cluster.only_read and "manifests" not in restore_plan.model_fields_set:
+    if cluster.is_read_only and "manifests" not in restore_plan.model_fields_set:
         # Creating one would copy every Secret of a live cluster to this machine.
         remedy = "manifests: {backup: FILE}, or manifests: {} to create one for the checks"
         raise NotEvaluated("no restore plan names a manifest backup", remedy=remedy)

@@ -233,4 +233,6 @@ class Sweep:
         if path != _NAMESPACES:
             return ""
         names = [str(item["metadata"]["name"]) for item in self._left_to_delete(path)]
-        return "; " + "; ".join(f"{name}: {self._cluster.remains(name)}" for name in names)
+        return "; " + "; ".join(
+            f"{name}: {self._cluster.deletion_blockers(name)}" for name in names
+        )

@@ -70,17 +70,13 @@ class Overlap:
 
 @dataclass
 class MemberWrites:
-    """The writes to one member or endpoint. ``place`` is the table, and ``seat`` is the same as `connection`."""
+    """The writes to one member or endpoint. ``place`` is the table."""
 
     name: str
     place: str
-    seat: Connection | None
+    connection: Connection | None
+    """The connection to the member. An endpoint has none."""
     ledger: Ledger
-
-    @property
-    def connection(self) -> Connection | None:
-        """The connection to the member. An endpoint has none."""
-        return self.seat
 
     def attempts(self) -> list[Attempt]:
         """Returns the completed attempts, ordered by sequence number."""

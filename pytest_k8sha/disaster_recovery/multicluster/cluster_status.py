@@ -238,7 +238,7 @@ def _items(cluster: Cluster, deadline: clock.Deadline, path: str, **query: Any) 
 
     A read-only run reuses its cached list of pods, to which ``query`` does not apply. The rest must be current.
     """
-    if path == "/api/v1/pods" and cluster.only_read:
+    if path == "/api/v1/pods" and cluster.is_read_only:
         cached = cluster.snapshot.cached("v1", "Pod")
         if cached is not None:
             yield from cached

@@ -244,7 +244,7 @@ def settled(
         return inventory
 
     # A cluster that is in use must not be listed again and again. It has had no fault to recover from.
-    if cluster.only_read:
+    if cluster.is_read_only:
         starting.await_settled(cluster.client, without(inventory, ignore), SETTLE)
         return reread()
 

@@ -357,7 +357,7 @@ class TestNamespaceDeletion:
 
     def test_reports_the_finalizer_and_resource_that_block_it(self, east, stuck_namespace):
         message = eventually(
-            lambda: east.remains(stuck_namespace),
+            lambda: east.deletion_blockers(stuck_namespace),
             what="the namespace's status names the finalizer",
             timeout=60,
             accept=lambda text: "example.com" in text,

@@ -37,8 +37,8 @@ class RestorableDatabase(PodDatabase, ABC):
             def dump_scripts(self, member):
                 return SCRIPTS
 
-            def table_digests(self, server, *selection):
-                return read_digests(server, *selection)
+            def table_digests(self, server, plan, like, *, scratch):
+                return read_digests(server, plan.only_database)
     """
 
     @abstractmethod

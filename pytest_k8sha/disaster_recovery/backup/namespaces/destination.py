@@ -39,7 +39,7 @@ def prepare(
         what=f"the deletion of namespace {namespace} has finished",
         timeout=deadline.left,
         accept=lambda current: current is None or not is_being_deleted(current),
-        describe=lambda _: cluster.remains(namespace),
+        describe=lambda _: cluster.deletion_blockers(namespace),
     )
     manifest = normalize.normal(saved.content.namespace_object)
     manifest["metadata"]["name"] = namespace

@@ -544,7 +544,7 @@ def _judge_namespace_deletion(
     holders = _objects_with_finalizers(cluster, namespace)
     judge.failed(
         f"{tenant}: namespace {namespace}",
-        seen=f"is stuck: {message or cluster.remains(namespace)}"
+        seen=f"is stuck: {message or cluster.deletion_blockers(namespace)}"
         + "".join(f"; {obj['kind']} {name_of(obj)} waits for {', '.join(f)}" for obj, f in holders),
         code="deletion-stuck",
         remedy="start the controller of these finalizers; remove them only if it is uninstalled, and then delete its "

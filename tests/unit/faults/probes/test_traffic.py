@@ -226,19 +226,19 @@ class TestLimitsOfAProbe:
     def test_a_tcp_probe_judges_only_connections(self, connections, objective, verdict):
         (frontend,) = frontends_of(service())
 
-        outage = Outage(connections, unseen=target(frontend).unseen)
+        outage = Outage(connections, unseen=target(frontend).blind_spot)
 
         assert outage.verdict(objective) is verdict
 
     def test_a_tcp_probe_names_the_annotation_that_enables_http(self):
         (frontend,) = frontends_of(service())
 
-        assert service_frontends.PATH in target(frontend).unseen
+        assert service_frontends.PATH in target(frontend).blind_spot
 
     def test_an_http_probe_can_pass_an_error_rate(self):
         (frontend,) = frontends_of(service({service_frontends.PATH: "/"}))
 
-        outage = Outage(samples(100), unseen=target(frontend).unseen)
+        outage = Outage(samples(100), unseen=target(frontend).blind_spot)
 
         assert outage.verdict("error_rate <= 0%") is Verdict.PASSED
 

@@ -38,7 +38,7 @@ def state(*, pod=True, node=True, budget=True, created="2020-01-01T00:00:00Z"):
 @pytest.fixture
 def read(monkeypatch):
     """Returns the state that a check gets, if the cluster goes through the given states."""
-    cluster = SimpleNamespace(name="east", snapshot=Snapshot(None), only_read=False)
+    cluster = SimpleNamespace(name="east", snapshot=Snapshot(None), is_read_only=False)
     current = partial(inventory.current, cluster, [], waited={}, were_ready={})
 
     def read(*states, after_fault=True):
@@ -70,7 +70,7 @@ def test_what_was_ready_before_a_fault_is_waited_for(read, disrupted):
 
 @pytest.mark.parametrize("first_reader", ["read-only check", "experiment"])
 def test_an_experiment_waits_for_recovery_from_an_earlier_fault(monkeypatch, first_reader):
-    cluster = SimpleNamespace(name="east", snapshot=Snapshot(None), only_read=False)
+    cluster = SimpleNamespace(name="east", snapshot=Snapshot(None), is_read_only=False)
     states = [state(), state(node=False), state()]
     monkeypatch.setattr(inventory, "read", lambda *_: states.pop(0))
     were_ready = {}
@@ -130,7 +130,7 @@ def test_a_read_only_run_polls_only_the_new_workload(monkeypatch, becomes_ready)
         return [latest.workloads[0].obj]
 
     client = SimpleNamespace(resource=lambda *_: SimpleNamespace(list=list_objects))
-    cluster = SimpleNamespace(snapshot=Snapshot(None), client=client, only_read=True)
+    cluster = SimpleNamespace(snapshot=Snapshot(None), client=client, is_read_only=True)
 
     assert inventory.settled(cluster) is last
     assert set(polls) == {("shop", "metadata.name=db")}
