@@ -1288,6 +1288,7 @@ NAMES = {
         "is_recreated": "_compat.functions:is_recreated",
         "unavailable": "_compat.functions:unavailable",
     },
+    "rules.workloads.fixes.spreading": {"REVISION": "core.kubernetes.owners:TEMPLATE_HASH"},
     "rules.workloads.health.state": {
         "claims_of": "core.kubernetes.storage:claims_of",
         "moment_of": "core.kubernetes.timestamps:seconds_or_zero",

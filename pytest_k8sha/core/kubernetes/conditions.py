@@ -11,7 +11,10 @@ from typing import Any
 
 def conditions_of(obj: Mapping[str, Any]) -> list[dict[str, Any]]:
     """Returns ``status.conditions``; empty if there are none."""
-    return (obj.get("status") or {}).get("conditions") or []
+    status = obj.get("status")
+    if not isinstance(status, Mapping):  # a custom resource or a manifest can have anything here
+        return []
+    return status.get("conditions") or []
 
 
 def true_conditions(obj: Mapping[str, Any]) -> list[dict[str, Any]]:

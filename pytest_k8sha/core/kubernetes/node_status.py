@@ -9,11 +9,12 @@ from collections.abc import Mapping
 from typing import Any
 
 from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import value_at
 
 
 def is_cordoned(node: Mapping[str, Any]) -> bool:
     """Whether the node is marked as unschedulable, as `kubectl cordon` does."""
-    return bool((node.get("spec") or {}).get("unschedulable"))
+    return bool(value_at(node, "spec.unschedulable"))
 
 
 def is_schedulable(node: Mapping[str, Any]) -> bool:

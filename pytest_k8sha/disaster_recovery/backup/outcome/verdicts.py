@@ -13,6 +13,7 @@ from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_status import waiting_reason
 from pytest_k8sha.core.kubernetes.pod_templates import template_of
 from pytest_k8sha.core.kubernetes.ports import target_container, target_of
+from pytest_k8sha.core.kubernetes.rollouts import replica_counts
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
@@ -353,4 +354,4 @@ def _ready_at_backup(workload: Object) -> int | None:
         return 0
     if not status.get("observedGeneration"):
         return None
-    return int(status.get("readyReplicas") or status.get("numberReady") or 0)
+    return replica_counts(workload).ready

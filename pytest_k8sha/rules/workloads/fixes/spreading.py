@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
+from pytest_k8sha.core.kubernetes.owners import TEMPLATE_HASH
 from pytest_k8sha.core.kubernetes.storage import claim_names
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import counts
@@ -29,7 +30,6 @@ if TYPE_CHECKING:
 
 REPLICAS = 3
 """The number of replicas that a fix scales a workload to."""
-REVISION = "pod-template-hash"
 SINCE = 27
 """The minor version of Kubernetes in which both nodeTaintsPolicy and matchLabelKeys are enabled by default."""
 
@@ -163,8 +163,8 @@ def _complete(workload: Workload, constraint: Object) -> Object:
     """Makes a constraint ignore lost nodes, and the old pods of a Deployment."""
     completed = {**constraint, "nodeTaintsPolicy": "Honor"}
     keys = constraint.get("matchLabelKeys") or []
-    if workload.kind == "Deployment" and REVISION not in keys:
-        completed["matchLabelKeys"] = [*keys, REVISION]
+    if workload.kind == "Deployment" and TEMPLATE_HASH not in keys:
+        completed["matchLabelKeys"] = [*keys, TEMPLATE_HASH]
     return completed
 
 

@@ -53,8 +53,8 @@ def _belongs_to(pod: Object, workload: Object) -> bool:
         return workload["metadata"]["uid"] in {owner.get("uid"), pod["metadata"]["uid"]}
 
     # The selector alone is not enough: in many charts, it also selects the pods of Jobs.
-    is_selected = selects(workload["spec"]["selector"], labels_of(pod))
-    return is_selected and deployment_of(pod) == name_of(workload)
+    is_owned = deployment_of(pod) == name_of(workload)
+    return is_owned and selects(workload["spec"]["selector"], labels_of(pod))
 
 
 @dataclass(frozen=True)

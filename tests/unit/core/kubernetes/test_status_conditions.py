@@ -21,7 +21,9 @@ def with_conditions(**statuses):
     return {"status": {"conditions": conditions}}
 
 
-@pytest.mark.parametrize("obj", [{}, {"status": None}, with_conditions(Ready="Unknown")])
+@pytest.mark.parametrize(
+    "obj", [{}, {"status": None}, {"status": "up"}, with_conditions(Ready="Unknown")]
+)
 def test_a_missing_or_unknown_condition_is_neither_true_nor_false(obj):
     assert not is_condition_true(obj, "Ready")
     assert not is_condition_false(obj, "Ready")

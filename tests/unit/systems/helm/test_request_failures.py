@@ -48,7 +48,7 @@ def pod(app, container):
         "metadata": {
             "namespace": "shop",
             "labels": labels,
-            "ownerReferences": [{"name": f"{app}-1"}],
+            "ownerReferences": [{"kind": "ReplicaSet", "name": f"{app}-1"}],
         },
         "spec": {"restartPolicy": "Always", "containers": [{"name": app, **container}]},
         "status": {"conditions": [{"type": "Ready", "status": "True"}]},
