@@ -30,7 +30,7 @@ MODULES = {
 }
 """The modules whose ``__all__`` is public."""
 
-EARLIER_NAMES = {"Executed", "Outcome", "TenantSpec", "Users"}
+EARLIER_NAMES = {"Executed", "Outcome", "TenantOrder", "Users"}
 """Exported only so that earlier programs keep working and pass a type checker. The reference has the current names."""
 
 HEAD = """\

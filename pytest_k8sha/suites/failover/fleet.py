@@ -1,6 +1,6 @@
 """Judges the status of all clusters of a fleet.
 
-`look` reads every cluster once, and all checks share that `Overview`. Its ``sights`` hold one
+`look` reads every cluster once, and all checks share that `Overview`. Its ``statuses`` hold one
 `ClusterStatus` for each cluster. A check names the parts of the status that it needs, and
 `readable_clusters` reports a cluster as inconclusive if one of them could not be read.
 """

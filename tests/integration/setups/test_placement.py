@@ -111,7 +111,11 @@ def test_a_drain_waits_for_a_replacement(lab: Lab, tmp_path: Path) -> None:
                 pods.patch(pod["metadata"]["name"], {"spec": {"schedulingGates": None}}, space)
 
     Experiment(
-        lab.cluster, taken("drain", "drain", ["node-0"], 60), engine, hand=release, folder=tmp_path
+        lab.cluster,
+        taken("drain", "drain", ["node-0"], 60),
+        engine,
+        manual_abort=release,
+        folder=tmp_path,
     ).run()
     assert (len(engine.evicted), engine.blocked, delay.passed) == (2, {}, True)
 

@@ -24,7 +24,7 @@ def seen() -> Overview:
         "rights": {"list pods": True},
         "share": {"cpu": 0.4, "memory": 0.5},
     }
-    sights = [
+    statuses = [
         ClusterStatus("east", uid="1", **base),
         ClusterStatus(
             "west", uid="2", **{**base, "latency": (1.4,), "nodes": {"n1": False, "n2": True}}
@@ -34,7 +34,7 @@ def seen() -> Overview:
         ),
         ClusterStatus("<b>south</b>", uid="4", **base, unread={"health": "403"}),
     ]
-    return Overview(sights, 1.0, remarks(sights, NOW))
+    return Overview(statuses, 1.0, remarks(statuses, NOW))
 
 
 def test_every_cluster_has_a_row() -> None:
@@ -90,7 +90,7 @@ def test_what_each_context_may_do() -> None:
     """The verbs of each kind, in the order in which they were asked. A cluster that did not answer, or gave only some
     of its rights, has question marks: what was not seen is neither allowed nor denied."""
     full = {"get pods": True, "list pods": True, "get nodes": True, "list nodes": True}
-    sights = [
+    statuses = [
         ClusterStatus("admin", rights=full),
         ClusterStatus(
             "viewer", rights={**full, "get pods": False, "get nodes": False, "list nodes": False}
@@ -100,16 +100,16 @@ def test_what_each_context_may_do() -> None:
         ),
         ClusterStatus("gone", failure="no answer"),
     ]
-    table = rights(Overview(sights))
+    table = rights(Overview(statuses))
     assert table == [
         {"cluster": "admin", "nodes": "all", "pods": "all"},
         {"cluster": "viewer", "nodes": "none", "pods": "list"},
         {"cluster": "slow", "nodes": "?", "pods": "?"},
         {"cluster": "gone", "nodes": "?", "pods": "?"},
     ]
-    assert rights(Overview([sights[2]])) == [{"cluster": "slow", "pods": "?"}]
-    assert rights(Overview([sights[3]])) == []
-    html = page({"fleet": rows(Overview(sights), NOW), "rights": table})
+    assert rights(Overview([statuses[2]])) == [{"cluster": "slow", "pods": "?"}]
+    assert rights(Overview([statuses[3]])) == []
+    html = page({"fleet": rows(Overview(statuses), NOW), "rights": table})
     assert "nodes pods admin all all viewer none list slow ? ?" in words(
         html[: html.index('id="clusters"')]
     )

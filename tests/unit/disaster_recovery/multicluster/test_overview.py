@@ -14,7 +14,7 @@ from pytest_k8sha.disaster_recovery.multicluster.overview import Overview, remar
 NOW = 1_000_000.0
 
 
-def sight(name: str, **values: Any) -> ClusterStatus:
+def make_status(name: str, **values: Any) -> ClusterStatus:
     base: dict[str, Any] = {
         "uid": f"uid-{name}",
         "version": "v1.36.3",
@@ -27,14 +27,14 @@ def sight(name: str, **values: Any) -> ClusterStatus:
     return ClusterStatus(name, **{**base, **values})
 
 
-def remarks_of(*sights: ClusterStatus) -> dict[tuple[str, bool], str]:
-    return {(r.cluster, r.is_error): r.what for r in remarks(sights, NOW)}
+def remarks_of(*statuses: ClusterStatus) -> dict[tuple[str, bool], str]:
+    return {(r.cluster, r.is_error): r.what for r in remarks(statuses, NOW)}
 
 
 def test_two_good_clusters_give_no_remark() -> None:
     """Nothing is told of clusters that are well and alike: the control for every remark below."""
-    assert remarks_of(sight("east"), sight("west")) == {}
-    assert Overview([sight("east")]).verdict is Verdict.PASSED
+    assert remarks_of(make_status("east"), make_status("west")) == {}
+    assert Overview([make_status("east")]).verdict is Verdict.PASSED
 
 
 def test_nothing_to_look_at_is_no_pass() -> None:
@@ -43,7 +43,7 @@ def test_nothing_to_look_at_is_no_pass() -> None:
 
 
 @pytest.mark.parametrize(
-    ("values", "grave", "words"),
+    ("values", "is_error", "words"),
     [
         ({"latency": (0.2, 1.2, 1.3)}, False, "answers in 1200 ms"),
         ({"failing": ("readyz: etcd",)}, True, "readyz: etcd"),
@@ -78,23 +78,24 @@ def test_nothing_to_look_at_is_no_pass() -> None:
         ({"uid": "uid-east"}, True, "is the same cluster as east"),
     ],
 )
-def test_each_remark(values: dict[str, Any], grave: bool, words: str) -> None:
+def test_each_remark(values: dict[str, Any], is_error: bool, words: str) -> None:
     """Each thing that can be wrong with one cluster is told of that cluster, as grave as it is, and nothing else is.
     What could not be read is no pass, nor is a cluster without a node."""
-    sights = [sight("east"), sight("west", **values)]
-    found = remarks_of(*sights)
-    assert list(found) == [("west", grave)]
-    assert words in found["west", grave]
-    unseen = "unread" in values or not sights[1].nodes
-    verdict = Overview(sights, remarks=[overview.Remark("west", words, grave)]).verdict
+    statuses = [make_status("east"), make_status("west", **values)]
+    found = remarks_of(*statuses)
+    assert list(found) == [("west", is_error)]
+    assert words in found["west", is_error]
+    unseen = "unread" in values or not statuses[1].nodes
+    verdict = Overview(statuses, remarks=[overview.Remark("west", words, is_error)]).verdict
     assert verdict is (
-        Verdict.FAILED if grave else Verdict.INCONCLUSIVE if unseen else Verdict.PASSED
+        Verdict.FAILED if is_error else Verdict.INCONCLUSIVE if unseen else Verdict.PASSED
     )
 
 
 def test_rights_that_could_not_be_read_are_not_missing() -> None:
     """A cluster whose rights are unknown is not said to lack them."""
     found = remarks_of(
-        sight("east"), sight("west", rights={"list pods": False}, unread={"rights": "timeout"})
+        make_status("east"),
+        make_status("west", rights={"list pods": False}, unread={"rights": "timeout"}),
     )
     assert found == {("west", False): "could not be read (rights): timeout"}

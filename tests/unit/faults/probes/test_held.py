@@ -81,5 +81,5 @@ def test_a_held_connection_is_not_opened_again(server: Server) -> None:
 
 def test_only_http_is_held() -> None:
     """Refused when it is ordered, not when the probe runs."""
-    with pytest.raises(UsageError, match="held"):
+    with pytest.raises(UsageError, match="keep_alive"):
         Target("tcp://127.0.0.1:80", keep_alive=True)

@@ -33,7 +33,7 @@ ALL: list[Callable[[Judge, Overview], None]] = [
 ]
 
 
-def sight(name: str, **values: Any) -> ClusterStatus:
+def make_status(name: str, **values: Any) -> ClusterStatus:
     base: dict[str, Any] = {
         "uid": f"uid-{name}",
         "version": "v1.36.3",
@@ -49,10 +49,10 @@ def sight(name: str, **values: Any) -> ClusterStatus:
     return ClusterStatus(name, **{**base, **values})
 
 
-def verdict(judged: Callable[[Judge, Overview], None], *sights: ClusterStatus) -> Verdict:
+def verdict(judged: Callable[[Judge, Overview], None], *statuses: ClusterStatus) -> Verdict:
     judge = Judge(rule="r", remedy="m")
     try:
-        judged(judge, Overview(list(sights)))
+        judged(judge, Overview(list(statuses)))
     except Inconclusive as error:
         return judge.conclude(error)[0]
     return judge.conclude()[0]
@@ -61,13 +61,13 @@ def verdict(judged: Callable[[Judge, Overview], None], *sights: ClusterStatus) -
 @pytest.mark.parametrize("judged", [fleet.answers, *ALL])
 def test_two_good_clusters_keep_every_promise(judged: Callable[[Judge, Overview], None]) -> None:
     """The control: what is well is passed."""
-    assert verdict(judged, sight("east"), sight("west")) is Verdict.PASSED
+    assert verdict(judged, make_status("east"), make_status("west")) is Verdict.PASSED
 
 
 def test_a_fleet_of_one_has_its_first_page() -> None:
     """Its rights are told as well, though there is nothing to compare them with."""
     judge = Judge(rule="r", remedy="m")
-    fleet.answers(judge, Overview([sight("east")]))
+    fleet.answers(judge, Overview([make_status("east")]))
     assert judge.tables["fleet"][0]["cluster"] == "east"
     assert judge.tables["rights"] == [{"cluster": "east", "pods": "all"}]
 
@@ -79,9 +79,9 @@ def test_a_cluster_that_was_not_seen_passes_nothing(
     """A cluster that says nothing leaves every promise but the first open, and is never a pass. A promise of
     two clusters applies also when one of them is silent."""
     dead = ClusterStatus("dead", failure="refused")
-    assert verdict(judged, sight("east"), sight("west"), dead) is Verdict.INCONCLUSIVE
-    assert verdict(judged, sight("east"), dead) is Verdict.INCONCLUSIVE
-    assert verdict(fleet.answers, sight("east"), dead) is Verdict.FAILED
+    assert verdict(judged, make_status("east"), make_status("west"), dead) is Verdict.INCONCLUSIVE
+    assert verdict(judged, make_status("east"), dead) is Verdict.INCONCLUSIVE
+    assert verdict(fleet.answers, make_status("east"), dead) is Verdict.FAILED
 
 
 @pytest.mark.parametrize("judged", [fleet.answers, *ALL])
@@ -110,7 +110,7 @@ def test_each_breach_fails(
     judged: Callable[[Judge, Overview], None], values: dict[str, Any]
 ) -> None:
     """What lies just past its limit is failed."""
-    assert verdict(judged, sight("east"), sight("west", **values)) is Verdict.FAILED
+    assert verdict(judged, make_status("east"), make_status("west", **values)) is Verdict.FAILED
 
 
 @pytest.mark.parametrize(
@@ -127,7 +127,12 @@ def test_each_breach_fails(
 def test_what_may_not_be_read_is_open(judged: Callable[[Judge, Overview], None], part: str) -> None:
     """A refused read is neither well nor a breach."""
     assert (
-        verdict(judged, sight("east"), sight("south"), sight("west", unread={part: "403"}))
+        verdict(
+            judged,
+            make_status("east"),
+            make_status("south"),
+            make_status("west", unread={part: "403"}),
+        )
         is Verdict.INCONCLUSIVE
     )
 
@@ -146,7 +151,7 @@ def test_a_cluster_that_tells_nothing_is_open(
 ) -> None:
     """The others are compared, which says nothing of it."""
     assert (
-        verdict(judged, sight("east"), sight("south"), sight("west", **values))
+        verdict(judged, make_status("east"), make_status("south"), make_status("west", **values))
         is Verdict.INCONCLUSIVE
     )
 
@@ -164,11 +169,12 @@ def test_what_is_known_to_be_wrong_is_not_open(
 ) -> None:
     """The rest of that part may not be read, which excuses nothing."""
     assert (
-        verdict(judged, sight("east"), sight("west", unread={part: "403"}, **values))
+        verdict(judged, make_status("east"), make_status("west", unread={part: "403"}, **values))
         is Verdict.FAILED
     )
     assert (
-        verdict(judged, sight("east"), sight("west", unread={part: "403"})) is Verdict.INCONCLUSIVE
+        verdict(judged, make_status("east"), make_status("west", unread={part: "403"}))
+        is Verdict.INCONCLUSIVE
     )
 
 
@@ -176,7 +182,8 @@ def test_each_service_without_an_address_is_a_problem_of_its_team() -> None:
     """An earlier finding that listed both Services covers each."""
     judge = Judge()
     fleet.addressed(
-        judge, Overview([sight("east", balancers=3, pending_balancers=("lake/api", "pay/web"))])
+        judge,
+        Overview([make_status("east", balancers=3, pending_balancers=("lake/api", "pay/web"))]),
     )
     findings = [finding.as_dict() for finding in judge.findings]
     model = model_of(result("failed", "FLT-LBS-001", findings=findings))
