@@ -25,7 +25,6 @@ FIELDS = {
         "Storage.applies": "skip_reason",
     },
     "systems.haproxy.example.service": {"Service.door": "barrier"},
-    "disaster_recovery.databases.concurrent_writes": {"MemberWrites.seat": "connection"},
 }
 """By current module: each earlier attribute, and its current name. If the constructor takes it, it also needs a row in
 `pytest_k8sha._compat.parameters`."""

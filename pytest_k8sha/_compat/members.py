@@ -231,11 +231,23 @@ def _restore_member(module: ModuleType, path: str, current: str) -> None:
 
 def _restore_field(module: ModuleType, path: str, current: str) -> None:
     owner, earlier = _owner(module, path)
-    field = property(
-        lambda instance: getattr(instance, current),
-        lambda instance, value: setattr(instance, current, value),
-    )
+    field = _FieldAlias(current)
     setattr(owner, earlier, _DeprecatedProperty(field, path, f"{owner.__name__}.{current}"))
+
+
+class _FieldAlias:
+    """Reads and sets another attribute. On the class, it gives that attribute's default, if there is one."""
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+
+    def __get__(self, instance: object, owner: type | None = None) -> Any:
+        if instance is None:
+            return getattr(owner, self._name, self)
+        return getattr(instance, self._name)
+
+    def __set__(self, instance: object, value: object) -> None:
+        setattr(instance, self._name, value)
 
 
 def _keep_overrides(owner: Any, earlier: str, current: str) -> None:

@@ -29,6 +29,7 @@ NAMES = {
         "somebodys": "without_computed_endpoints",
     },
     "disaster_recovery.backup.plan": {
+        "Part": "core.plan_file:PlanModel",
         "NewCluster": "systems.velero.restore_plan_sections:NewCluster",
         "UNITS": "_compat.constants:PLAN_UNITS",
         "VeleroPlan": "systems.velero.restore_plan_sections:VeleroPlan",
@@ -260,7 +261,8 @@ NAMES = {
     "clusters.cleanup.volume_cleanup": {"Made": "ProvisionedResource"},
     "clusters.kube.apiservers": {"listed": "endpoints"},
     "clusters.kube.client": {
-        "LONGEST_MESSAGE": "clusters.kube.transport.responses:LONGEST_MESSAGE"
+        "Answer": "clusters.kube.transport.responses:ApiResponse",
+        "LONGEST_MESSAGE": "clusters.kube.transport.responses:LONGEST_MESSAGE",
     },
     "clusters.kube.etcd": {"Member": "EtcdMember"},
     "clusters.kube.etcd_space": {"empty": "compact_and_defragment", "raised": "nospace_alarms"},
@@ -448,6 +450,7 @@ NAMES = {
         "Door": "TcpRequest",
         "NO": "TARGET_ERRORS",
     },
+    "faults.probes.data_loss.ledger": {"Outcome": "faults.probes.data_loss.writes:WriteOutcome"},
     "faults.probes.data_loss.split_brain": {
         "Taken": "AcknowledgedWrite",
         "rivals": "find_split_brain",

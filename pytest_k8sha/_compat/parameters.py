@@ -200,7 +200,6 @@ PARAMETERS = {
     "rules.denial": "expect_denied(naming=policy)",
     "clusters.fleet": "Fleet(orders=entries)",
     "suites.availability.stateful.storage": "Storage(wrong=problems,applies=skip_reason)",
-    "disaster_recovery.databases.concurrent_writes": "MemberWrites(seat=connection)",
     "clusters.cluster": "Cluster(ends=ephemeral)",
 }
 """By current module: entries such as ``function,Class,Class.method(earlier=current)``, separated by spaces."""

@@ -70,13 +70,17 @@ class Overlap:
 
 @dataclass
 class MemberWrites:
-    """The writes to one member or endpoint. ``place`` is the table."""
+    """The writes to one member or endpoint. ``place`` is the table, and ``seat`` is the same as `connection`."""
 
     name: str
     place: str
-    connection: Connection | None
-    """The connection to the member. An endpoint has none."""
+    seat: Connection | None
     ledger: Ledger
+
+    @property
+    def connection(self) -> Connection | None:
+        """The connection to the member. An endpoint has none."""
+        return self.seat
 
     def attempts(self) -> list[Attempt]:
         """Returns the completed attempts, ordered by sequence number."""

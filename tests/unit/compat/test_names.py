@@ -114,6 +114,8 @@ def differences(old, value):
             yield f"no method `{word}`"
             continue
         function = getattr(static, "__func__", static)
+        if not callable(function):  # a renamed field whose default is a function
+            function = getattr(owner, word)
         bound = not isinstance(static, staticmethod)
         yield from (f"{word}(): {why}" for why in refused(parameters, function, word, bound=bound))
     yield from (
