@@ -13,7 +13,7 @@ imports.
 - ``stubs/``: for type checkers, the earlier modules that the manual showed. The wheel has it as ``pytest_k8sha-stubs``.
 
 `finder` applies the first table when a program imports a module, and the others after each module has run. No other
-code knows about earlier names: only `pytest_k8sha` itself imports this package, to call `install`.
+code knows about earlier names: only `pytest_k8sha` and the top-level ``suites`` import this package, to install it.
 """
 
 from pytest_k8sha._compat.deprecation import PACKAGE
