@@ -1,12 +1,11 @@
-"""What a trial is said to have shown, by what was seen of it."""
+"""Verdicts on failover trials, from synthetic requests and acknowledged writes."""
 
 from __future__ import annotations
 
 import runpy
-import threading
+from contextlib import closing
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any
 
 import pytest
 
@@ -29,385 +28,497 @@ from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.failover import service_failover, switchover
 from tests import detection
+from tests.beside import served
 
-LOST = 10.0
+FAULT_AT = 10.0
 
+# A period in which a member serves users is (member, from, to), in seconds.
+EAST_UNTIL_FAULT = ("east", 0, FAULT_AT)
+NO_FAILOVER = [("east", 0, 120)]
+FAILOVER = [EAST_UNTIL_FAULT, ("west", 12, 120)]
+FAILOVER_AND_BACK = [EAST_UNTIL_FAULT, ("west", 12, 60), ("east", 60, 120)]
 
-def trial(*turns: tuple[str, float, float], until: float = 120.0, **more: Any) -> Trial:
-    """Ten requests a second until the end; those fail in which no member has a turn (member, from, to). The first
-    member is lost after ten seconds."""
-    samples, acks = [], []
-    for k in range(int(until * 10)):
-        at = k / 10
-        member = next((name for name, start, end in turns if start <= at < end), "")
-        samples.append(
-            Sample(k, at, at, at + 0.01, RequestOutcome.OK if member else RequestOutcome.ERROR)
-        )
-        if member:
-            acks.append(AcknowledgedWrite(member, at, at + 0.01, k))
-    faults = [Fault("the loss", LOST, LOST)]
-    seen = Outage(samples, faults)
-    fields = {
-        "acks": {"users": acks},
-        "losses": {"users": loss()},
-        "unread": "",
-        "timeline": {},
-        **more,
-    }
-    return Trial("a loss", "east", "west", faults, seen, seen, **fields)
+EAST_RESTORED = Fault("east is restored", 40.0, 41.0)
+FAILBACK = Failback(Fault("failback", 60.0, 61.0))
+LAST_SECOND_BEFORE_FAULT = range(90, 100)
+BOTH_PROBED = {"east": 9, "west": 9}
+"""How many direct writes each member responded to after it lost the write role."""
 
 
-def loss(*lost: int) -> Loss:
-    """What became of two hundred writes: a hundred were acknowledged in the ten seconds before the loss."""
+def data_loss(lost=()):
+    """Returns the result of 200 acknowledged writes, half of them from before the fault."""
     attempts = {k: Attempt(k, "", "", k / 10, WriteOutcome.OK, k / 10 + 0.01) for k in range(200)}
     return Loss(200, ok=[k for k in attempts if k not in lost], lost=list(lost), attempts=attempts)
 
 
-def judge_of(judged: Any, seen: Trial, **objectives: Any) -> Judge:
+def make_trial(periods, *, duration=120.0, lost=(), **fields):
+    """Returns a trial with ten requests a second, which fail outside of ``periods``."""
+    samples = []
+    acks = []
+    for number in range(int(duration * 10)):
+        sent = number / 10
+        member = next((name for name, start, end in periods if start <= sent < end), None)
+        outcome = RequestOutcome.OK if member else RequestOutcome.ERROR
+        samples.append(Sample(number, sent, sent, sent + 0.01, outcome))
+        if member:
+            acks.append(AcknowledgedWrite(member, sent, sent + 0.01, number))
+
+    faults = [Fault("the loss", FAULT_AT, FAULT_AT)]
+    outage = Outage(samples, faults)
+    return Trial(
+        "a loss",
+        "east",
+        "west",
+        faults,
+        reads=outage,
+        writes=outage,
+        acks={"users": acks},
+        losses={"users": data_loss(lost)},
+        unread="",
+        timeline={},
+        **fields,
+    )
+
+
+def trial_with_restore(periods, restore=EAST_RESTORED, **fields):
+    trial = make_trial(periods, given=restore, away=data_loss(), **fields)
+    trial.faults.append(restore)
+    return trial
+
+
+def evaluate(rule, *arguments):
     judge = Judge()
-    judged(judge, seen, Objectives.model_validate(objectives))
+    rule(judge, *arguments)
     return judge
 
 
-def verdict(judged: Any, seen: Trial, **objectives: Any) -> tuple[Verdict, str]:
-    return judge_of(judged, seen, **objectives).conclude()
+def verdict(judge):
+    return judge.conclude()[0]
 
 
-@pytest.mark.parametrize("until", [35.0, 600.0])
-def test_errors_are_counted_in_their_window(until: float) -> None:
-    """Eight seconds without an answer are 40 per cent of twenty seconds, however long the trial went on."""
-    seen = trial(("east", 0, LOST), ("west", 18, until), until=until)
-    assert (
-        verdict(service_failover.few_errors, seen, errors="39%", window="20s")[0] is Verdict.FAILED
-    )
-    assert (
-        verdict(service_failover.few_errors, seen, errors="40%", window="20s")[0] is Verdict.PASSED
-    )
+def reason(judge):
+    return judge.conclude()[1]
 
 
-def test_a_member_that_never_took_over_is_named() -> None:
-    """A member that was given back in the end is no failover, and the finding says so; one that was late is not
-    accused of it."""
-    judge = Judge()
-    back = Fault("east is given back", 28.0, 29.0)
-    seen = trial(("east", 0, LOST), ("east", 30, 120), given=back, away=loss())
-    seen.faults.append(back)
-    service_failover.served_again(judge, seen, Objectives(rto=10.0))
-    assert detection.failures(judge) == [
-        ("RTO", "objective-exceeded"),
-        ("mechanism", "no-failover"),
-    ]
-    judge = Judge()
-    service_failover.served_again(
-        judge, trial(("east", 0, LOST), ("west", 30, 120)), Objectives(rto=10.0)
-    )
-    assert detection.failures(judge) == [("RTO", "objective-exceeded")]
+@pytest.mark.parametrize(
+    ("period", "message"),
+    [
+        (("west", 0, 120), "west acknowledged user writes before the fault instead of east"),
+        (("west", 15, 120), "no member acknowledged"),
+    ],
+    ids=["the standby served", "no member served"],
+)
+def test_a_trial_is_inconclusive_unless_the_primary_served_before_the_fault(period, message):
+    with pytest.raises(Inconclusive, match=message):
+        make_trial([period])
 
 
-def test_the_return_is_not_the_loss() -> None:
-    """What users feel when the lost member comes back is judged by itself, and by the same objective."""
-    back = Fault("east is given back", 40.0, 41.0)
-    seen = trial(("east", 0, LOST), ("west", 15, 42), ("west", 60, 120), given=back, away=loss())
-    seen.faults.append(back)
-    assert (seen.recovery().lo, seen.recovery(back).lo) == (pytest.approx(4.9), pytest.approx(18.9))
-    verdict_, reason = verdict(service_failover.served_again, seen, rto="10s")
-    assert verdict_ is Verdict.FAILED
-    assert reason.startswith("users, when east came back")
+@pytest.mark.parametrize("duration", [35.0, 600.0])
+@pytest.mark.parametrize(("limit", "expected"), [("39%", Verdict.FAILED), ("40%", Verdict.PASSED)])
+def test_the_error_rate_does_not_depend_on_the_length_of_the_trial(duration, limit, expected):
+    """Eight seconds of errors are 40% of a window of 20 seconds."""
+    trial = make_trial([EAST_UNTIL_FAULT, ("west", 18, duration)], duration=duration)
+
+    judge = evaluate(service_failover.few_errors, trial, Objectives(errors=limit, window="20s"))
+
+    assert verdict(judge) is expected
 
 
-def test_what_the_next_order_broke_is_not_the_fault_before() -> None:
-    """A write was under way when the failback was ordered, and failed by that: users had been served for long."""
-    seen = trial(("east", 0, LOST), ("west", 12, 120))
-    back = Fault("failback", 50.0, 50.1)
-    seen.faults.append(back)
-    seen.writes.samples = [
-        s._replace(outcome=RequestOutcome.ERROR, done=50.05) if s.k == 499 else s
-        for s in seen.writes.samples
-    ]
-    assert seen.recovery().hi == pytest.approx(2.01)
+class TestRecoveryTime:
+    def test_recovery_by_the_restored_primary_is_not_a_failover(self):
+        restore = Fault("east is restored", 28.0, 29.0)
+        trial = trial_with_restore([EAST_UNTIL_FAULT, ("east", 30, 120)], restore)
 
+        judge = evaluate(service_failover.served_again, trial, Objectives(rto=10.0))
 
-def test_how_long_a_cluster_takes_to_come_back_is_not_what_users_wait() -> None:
-    """It is started for a minute, and users miss one second of that."""
-    back = Fault("east is given back", 20.0, 80.0)
-    seen = trial(("east", 0, LOST), ("west", 12, 70), ("west", 71, 120), given=back, away=loss())
-    seen.faults.append(back)
-    assert seen.waited(back).hi == pytest.approx(1.11)
-    assert verdict(service_failover.served_again, seen, rto="10s")[0] is Verdict.PASSED
-
-
-def test_a_short_second_fault_proves_no_calm() -> None:
-    """It passes only when the second fault was longer than a failover takes; one that followed is a failure."""
-    once = ("east", 0, LOST), ("west", 15, 120)
-    assert verdict(switchover.calm, trial(*once, held=SECOND_FAULT_RATIO))[0] is Verdict.PASSED
-    assert (
-        verdict(switchover.calm, trial(*once, held=SECOND_FAULT_RATIO / 2))[0]
-        is Verdict.INCONCLUSIVE
-    )
-    again = trial(("east", 0, LOST), ("west", 15, 30), ("east", 35, 120), held=SECOND_FAULT_RATIO)
-    judge = judge_of(switchover.calm, again)
-    assert detection.failures(judge) == [("mechanism", "failover-flapping")]
-    assert all(value in judge.conclude()[1] for value in ("20.0 s", "300 s"))
-    assert verdict(switchover.calm, trial(("east", 0, 120)))[0] is Verdict.INCONCLUSIVE
-
-
-def test_the_loss_of_a_member_that_did_not_serve_proves_nothing() -> None:
-    """Whatever the mechanism says: where the second member serves all the time no user has to move, and nothing is
-    proved by it."""
-    with pytest.raises(
-        Inconclusive, match="west acknowledged user writes before the fault instead of east"
-    ):
-        trial(("west", 0, 120))
-    with pytest.raises(Inconclusive, match="no member acknowledged"):
-        trial(("west", 15, 120))
-
-
-@pytest.mark.parametrize("judged", [service_failover.served_again, switchover.calm])
-def test_the_member_that_takes_over_must_have_the_data(judged: Any) -> None:
-    """Users who are served in time, by one failover, and miss the last second of their writes are not well served."""
-    once = ("east", 0, LOST), ("west", 12, 120)
-    assert verdict(judged, trial(*once, held=SECOND_FAULT_RATIO))[0] is Verdict.PASSED
-    seen = trial(*once, held=SECOND_FAULT_RATIO, losses={"users": loss(*range(90, 100))})
-    assert verdict(judged, seen, rpo="2s")[0] is Verdict.PASSED
-    judge = judge_of(judged, seen)
-    assert detection.failures(judge) == [("users", "rpo-exceeded")]
-    assert "[0.99, 1.1] s" in judge.conclude()[1]
-
-
-def test_what_comes_back_with_the_lost_member_was_missed() -> None:
-    """At the end everything is there; as long as the first member was lost users had to do without the last second."""
-    back = Fault("east is given back", 40.0, 41.0)
-    once = ("east", 0, LOST), ("west", 12, 120)
-    result = verdict(
-        service_failover.little_lost, trial(*once, given=back, away=loss(*range(90, 100)))
-    )
-    assert result[0] is Verdict.FAILED
-    assert result[1].startswith("RPO of users, while east was lost")
-    assert (
-        verdict(service_failover.little_lost, trial(*once, given=back))[0] is Verdict.INCONCLUSIVE
-    )
-
-
-def test_fencing_is_proved_by_answers_alone(tmp_path: Path) -> None:
-    """Writes to a member that is frozen or cut off get none, and a refusal is one."""
-    replies = {"/book/1": 200, "/book/2": 503}
-    server = Server(
-        "127.0.0.1:0", lambda asked: Response(replies[asked.path], headers={"X-Member": "east"})
-    )
-    threading.Thread(
-        target=server.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True
-    ).start()
-    url = f"http://127.0.0.1:{server.server_port}/book"
-    ledger, store = Ledger.open(tmp_path / "ledger"), Store(url, "X-Member")
-    writes = Writes(ledger, store, url, LedgerWriter(ledger, store))
-    began = clock.now()
-    for number in (1, 2, 3):
-        if number == 3:
-            server.shutdown()
-            server.server_close()
-        with ledger.write() as attempt:
-            attempt.outcome = store.write(number, attempt.payload)
-    assert writes.answered(began, clock.now()) == 2
-    assert [ack.seq for ack in writes.acks()] == [1]
-    assert writes.answered(began, ledger.attempts[2].invoked) == 1
-    ledger.close()
-
-
-def test_an_unprobed_member_may_be_a_second_writer() -> None:
-    """At the failover it is the first member, at the failback the second; a member that goes on writing then is
-    found."""
-    back = Failback(Fault("failback", 60.0, 61.0))
-    whole = [("east", 0, LOST), ("west", 12, 60), ("east", 62, 120)]
-
-    def message(late: dict[str, int], *others: AcknowledgedWrite) -> tuple[Verdict, str]:
-        seen = trial(*whole, returned=back, late=late)
-        seen.acks["clients beside west"] = list(others)
-        judge = Judge()
-        service_failover.one_writer(judge, seen)
-        return judge.conclude()
-
-    assert message({"east": 9, "west": 9})[0] is Verdict.PASSED
-    for late, name in (
-        ({"east": 9, "west": 0}, "west"),
-        ({"east": 0, "west": 9}, "east"),
-        ({}, "east"),
-    ):
-        verdict_, reason = message(late)
-        assert verdict_ is Verdict.INCONCLUSIVE
-        assert f"members.{name}.url" in reason
-    verdict_, reason = message({"east": 9, "west": 9}, AcknowledgedWrite("west", 64.0, 64.1))
-    assert verdict_ is Verdict.FAILED
-    assert "a loss: after the failback was requested, " in reason
-
-
-def test_two_writers_are_reported_whatever_else_can_be_tried() -> None:
-    """The plan does not say how the network is lost, and one trial broke off: the third has found them all the same."""
-    suite = runpy.run_path(
-        str(Path(__file__).parents[4] / "suites" / "failover" / "test_failover.py")
-    )
-
-    def message(
-        workload: Trial, path: Trial | Exception, answers: Exception
-    ) -> tuple[Verdict, str]:
-        def find(name: str) -> Trial:
-            one = {"workload_lost": workload, "path_lost": path, "answers_lost": answers}[name]
-            if isinstance(one, Exception):
-                raise one
-            return one
-
-        judge = Judge()
-        suite["test_only_one_cluster_accepts_writes"](SimpleNamespace(getfixturevalue=find), judge)
-        return judge.conclude()
-
-    assert {"workload_lost", "path_lost", "answers_lost"} <= suite.keys()
-    both = [("east", 0, LOST), ("west", 12, 30), ("east", 30, 31), ("west", 31, 120)]
-    one, unsaid = (
-        trial(("east", 0, LOST), ("west", 12, 120), late={"east": 9}),
-        NotEvaluated("the plan does not say how"),
-    )
-    assert (
-        message(trial(*both, late={"east": 9}), unsaid, Inconclusive("it broke off"))[0]
-        is Verdict.FAILED
-    )
-    assert message(one, one, Inconclusive("it broke off"))[1].endswith("it broke off")
-    assert message(one, one, unsaid)[0] is Verdict.PASSED
-    verdict_, reason = message(one, unsaid, unsaid)
-    assert (verdict_, reason.endswith("does not say how")) == (Verdict.INCONCLUSIVE, True), (
-        "a cut network is the test"
-    )
-
-
-def test_a_return_by_itself_is_no_second_writer() -> None:
-    """As with `backup` servers of HAProxy: the lost member serves again when it is well, and the other one ends. What
-    was written meanwhile must be there. As soon as the other one goes on there are two."""
-    alone = [("east", 0, LOST), ("west", 12, 60), ("east", 60, 120)]
-
-    def message(
-        judged: Any, *others: AcknowledgedWrite, back: Failback | None = None, **more: Any
-    ) -> tuple[Verdict, Any]:
-        seen = trial(*alone, returned=back, late={"east": 9, "west": 9}, **more)
-        seen.acks["clients beside somebody"] = list(others)
-        judge = Judge()
-        judged(judge, seen)
-        return judge.conclude()[0], detection.codes(judge)
-
-    assert message(service_failover.one_writer)[0] is Verdict.PASSED
-    assert message(service_failover.data_kept)[0] is Verdict.PASSED
-    assert message(service_failover.data_kept, losses={"users": loss(130)})[0] is Verdict.FAILED
-    # The last write of all is west's; east's clients are served while west has the users, also in the last moment.
-    for at, member in ((119.95, "west"), (80.0, "west"), (30.0, "east"), (59.85, "east")):
-        result = message(service_failover.one_writer, AcknowledgedWrite(member, at, at + 0.01))
-        assert result == (Verdict.FAILED, ["split-brain"]), at
-    # The mechanism said that west serves, and was ordered home, when east had written for a moment.
-    order = Failback(Fault("failback", 60.0, 60.1))
-    assert (
-        message(service_failover.one_writer, AcknowledgedWrite("east", 59.93, 59.97), back=order)[0]
-        is Verdict.FAILED
-    )
-    # A write that was on its way when the order came may have waited for it.
-    assert (
-        message(service_failover.one_writer, AcknowledgedWrite("east", 59.0, 60.2), back=order)[0]
-        is Verdict.PASSED
-    )
-
-
-def test_a_moment_that_was_not_seen_is_said() -> None:
-    """The parts of a recovery are recorded together or not at all: none is filled in, and the reason is told."""
-    turns_, given = [("east", 0, LOST), ("west", 14, 120)], Fault("east is given back", 40.0, 41.0)
-
-    def watch(*looks: tuple[float, str]) -> Any:
-        asked = Watch(SimpleNamespace())  # type: ignore[arg-type]
-        asked._polls = [
-            Look(at, at + 0.1, active, "" if active else "no answer") for at, active in looks
+        assert detection.failures(judge) == [
+            ("RTO", "objective-exceeded"),
+            ("mechanism", "no-failover"),
         ]
-        return asked
 
-    def message(*turns: tuple[str, float, float], **more: Any) -> tuple[list[str], str]:
-        judge, seen = Judge(), trial(*turns, given=given, away=loss(), **more)
-        seen.faults.append(given)
-        service_failover.served_again(judge, seen, Objectives())
-        unseen = next((f.seen for f in judge.findings if f.verdict is Verdict.NOT_EVALUATED), "")
-        return [
-            f"{m.name} {m.lo:.1f}-{m.hi:.1f}" for m in judge.measures if m.name.startswith("RTA")
-        ], unseen
+    def test_a_slow_failover_fails_only_the_rto(self):
+        trial = make_trial([EAST_UNTIL_FAULT, ("west", 30, 120)])
 
-    known = watch((9.0, "east"), (11.0, "east"), (12.0, ""), (13.0, "west"), (42.0, "east"))
-    figures = [
-        "RTA detect 0.0-0.0",
-        "RTA decide 1.0-3.1",
-        "RTA recover 0.8-3.0",
-        "RTA verify 6.0-6.1",
-    ]
-    assert message(*turns_, watch=known, read=20.0) == (figures, "")
-    for watched, read, turns, reason in (
-        (known, 0.0, turns_, "data could not be read"),
-        (known, 20.0, [("east", 0, 120)], "no user request failed"),
-        (
-            known,
-            20.0,
-            [("east", 0, LOST), ("east", 41, 120)],
-            "did not recover while east was down",
-        ),
-        (
-            watch((9.0, "east"), (11.0, "east"), (42.0, "west")),
-            20.0,
-            turns_,
-            "did not report another active member",
-        ),
-        (watch((11.0, "east"), (13.0, "")), 20.0, turns_, "while east was down: no answer"),
-        (
-            watch((11.0, "east"), (15.0, "east"), (16.0, "west")),
-            20.0,
-            turns_,
-            "still reported east",
-        ),
-    ):
-        measured, unseen = message(*turns, watch=watched, read=read)
-        assert (measured, reason in unseen) == ([], True), (reason, unseen)
+        judge = evaluate(service_failover.served_again, trial, Objectives(rto=10.0))
+
+        assert detection.failures(judge) == [("RTO", "objective-exceeded")]
+
+    def test_an_outage_when_the_primary_returns_is_judged_separately(self):
+        trial = trial_with_restore([EAST_UNTIL_FAULT, ("west", 15, 42), ("west", 60, 120)])
+
+        judge = evaluate(service_failover.served_again, trial, Objectives(rto="10s"))
+
+        assert trial.recovery().lo == pytest.approx(4.9)
+        assert trial.recovery(EAST_RESTORED).lo == pytest.approx(18.9)
+        assert verdict(judge) is Verdict.FAILED
+        assert reason(judge).startswith("users, when east came back")
+
+    def test_a_write_interrupted_by_the_failback_does_not_extend_the_failover(self):
+        trial = make_trial(FAILOVER)
+        trial.faults.append(Fault("failback", 50.0, 50.1))
+        samples = list(trial.writes.samples)
+        samples[499] = samples[499]._replace(outcome=RequestOutcome.ERROR, done=50.05)
+        trial.writes.samples = samples
+
+        assert trial.recovery().hi == pytest.approx(2.01)
+
+    def test_the_startup_time_of_the_primary_is_not_downtime(self):
+        slow_restore = Fault("east is restored", 20.0, 80.0)
+        trial = trial_with_restore(
+            [EAST_UNTIL_FAULT, ("west", 12, 70), ("west", 71, 120)], slow_restore
+        )
+
+        judge = evaluate(service_failover.served_again, trial, Objectives(rto="10s"))
+
+        assert trial.waited(slow_restore).hi == pytest.approx(1.11)
+        assert verdict(judge) is Verdict.PASSED
 
 
-def test_only_a_refusal_keeps_users_from_a_sick_cluster() -> None:
-    """That no user moved counts when the mechanism said no, and when the same order moves users to a healthy one."""
-    stays, well = (
-        trial(("east", 0, 120), refused="west is sick"),
-        trial(("east", 0, LOST), ("west", LOST, 120)),
+class TestFlapping:
+    @pytest.mark.parametrize(
+        ("ratio", "expected"),
+        [(SECOND_FAULT_RATIO, Verdict.PASSED), (SECOND_FAULT_RATIO / 2, Verdict.INCONCLUSIVE)],
+        ids=["long enough", "too short"],
     )
+    def test_the_second_fault_must_outlast_a_failover(self, ratio, expected):
+        trial = make_trial([EAST_UNTIL_FAULT, ("west", 15, 120)], held=ratio)
 
-    def message(seen: Trial, control: Trial) -> tuple[Verdict, str]:
-        judge = Judge()
-        switchover.unhealthy_target_refused(judge, seen, control, Objectives(pause=5.0))
-        return judge.conclude()
+        judge = evaluate(switchover.calm, trial, Objectives())
 
-    assert message(stays, well)[0] is Verdict.PASSED
-    verdict_, reason = message(trial(("east", 0, 120), failed="no answer"), well)
-    assert verdict_ is Verdict.INCONCLUSIVE
-    assert "cannot tell whether the command was refused: no answer" in reason
-    verdict_, reason = message(stays, trial(("east", 0, 120), refused="401"))
-    assert verdict_ is Verdict.INCONCLUSIVE
-    assert "could not confirm that the same command moves users" in reason
-    assert (
-        message(trial(("east", 0, LOST), ("west", LOST, 120), failed="no answer"), well)[0]
-        is Verdict.FAILED
+        assert verdict(judge) is expected
+
+    def test_a_second_failover_soon_after_the_first_fails(self):
+        trial = make_trial(
+            [EAST_UNTIL_FAULT, ("west", 15, 30), ("east", 35, 120)], held=SECOND_FAULT_RATIO
+        )
+
+        judge = evaluate(switchover.calm, trial, Objectives())
+
+        assert detection.failures(judge) == [("mechanism", "failover-flapping")]
+        assert "20.0 s" in reason(judge)
+        assert "300 s" in reason(judge)
+
+    def test_is_inconclusive_without_a_first_failover(self):
+        judge = evaluate(switchover.calm, make_trial(NO_FAILOVER), Objectives())
+
+        assert verdict(judge) is Verdict.INCONCLUSIVE
+
+
+@pytest.mark.parametrize("rule", [service_failover.served_again, switchover.calm])
+class TestDataOnTheStandby:
+    def test_no_loss_passes(self, rule):
+        trial = make_trial(FAILOVER, held=SECOND_FAULT_RATIO)
+
+        assert verdict(evaluate(rule, trial, Objectives())) is Verdict.PASSED
+
+    def test_a_loss_within_the_rpo_passes(self, rule):
+        trial = make_trial(FAILOVER, held=SECOND_FAULT_RATIO, lost=LAST_SECOND_BEFORE_FAULT)
+
+        assert verdict(evaluate(rule, trial, Objectives(rpo="2s"))) is Verdict.PASSED
+
+    def test_a_loss_fails_by_default(self, rule):
+        trial = make_trial(FAILOVER, held=SECOND_FAULT_RATIO, lost=LAST_SECOND_BEFORE_FAULT)
+
+        judge = evaluate(rule, trial, Objectives())
+
+        assert detection.failures(judge) == [("users", "rpo-exceeded")]
+        assert "[0.99, 1.1] s" in reason(judge)
+
+
+class TestDataAfterThePrimaryReturns:
+    def test_writes_that_were_missing_during_the_fault_count_as_lost(self):
+        trial = make_trial(FAILOVER, given=EAST_RESTORED, away=data_loss(LAST_SECOND_BEFORE_FAULT))
+
+        judge = evaluate(service_failover.little_lost, trial, Objectives())
+
+        assert verdict(judge) is Verdict.FAILED
+        assert reason(judge).startswith("RPO of users, while east was lost")
+
+    def test_is_inconclusive_without_a_read_during_the_fault(self):
+        trial = make_trial(FAILOVER, given=EAST_RESTORED)
+
+        judge = evaluate(service_failover.little_lost, trial, Objectives())
+
+        assert verdict(judge) is Verdict.INCONCLUSIVE
+
+    @pytest.mark.parametrize(
+        ("lost", "expected"), [([], Verdict.PASSED), ([130], Verdict.FAILED)], ids=["kept", "lost"]
     )
+    def test_an_automatic_failback_must_keep_the_writes_of_the_standby(self, lost, expected):
+        trial = make_trial(FAILOVER_AND_BACK, late=BOTH_PROBED, lost=lost)
+
+        assert verdict(evaluate(service_failover.data_kept, trial)) is expected
 
 
-def test_moved_users_are_counted_after_the_pause() -> None:
-    """Until then any user may wait for the switch, and after the failback no user has to be elsewhere. A share of the
-    reads is the first member's by the plan."""
-    back = Failback(Fault("failback", 60.0, 61.0))
+def test_a_rejected_write_counts_as_a_response_but_a_failed_connection_does_not(tmp_path):
+    """Only a response can prove that a member is fenced."""
+    statuses = {"/book/1": 200, "/book/2": 503}
+    server = Server(
+        "127.0.0.1:0",
+        lambda request: Response(statuses[request.path], headers={"X-Member": "east"}),
+    )
+    url = f"http://127.0.0.1:{server.server_port}/book"
+    ledger = Ledger.open(tmp_path / "ledger")
+    store = Store(url, "X-Member")
+    writes = Writes(ledger, store, url, LedgerWriter(ledger, store))
+    started = clock.now()
 
-    def judged(*turns_: tuple[str, float, float], reads: str = "west", **more: Any) -> Judge:
-        seen = trial(("east", 0, LOST), *turns_, **more)
-        seen.reads.samples = [s._replace(instance=reads) for s in seen.reads.samples]
-        return judge_of(switchover.moved, seen, pause="20s")
+    def write():
+        with ledger.write() as attempt:
+            attempt.outcome = store.write(attempt.seq, attempt.payload)
 
-    good = ("west", 12, 60), ("east", 60, 120)
-    assert judged(*good, returned=back).conclude()[0] is Verdict.PASSED
-    unmoved = judged(*good, returned=back, reads="east")
-    assert detection.failures(unmoved) == [("users", "readers-not-switched")]
-    assert "299" in unmoved.conclude()[1]
-    assert judged(*good, returned=back, reads="east", shared=True).conclude()[0] is Verdict.PASSED
-    soon = Failback(Fault("failback", 15.0, 16.0))
-    verdict_, reason = judged(("west", 12, 15), ("east", 15, 120), returned=soon).conclude()
-    assert verdict_ is Verdict.INCONCLUSIVE
-    assert "between the pause of 20 s and the failback" in reason
+    with closing(ledger):
+        with served(server):
+            write()  # acknowledged
+            write()  # rejected
+        write()  # the server is down
+
+    assert writes.answered(started, clock.now()) == 2
+    assert writes.answered(started, ledger.attempts[2].invoked) == 1
+    assert [ack.seq for ack in writes.acks()] == [1]
+
+
+FAILBACK_WITH_PAUSE = [EAST_UNTIL_FAULT, ("west", 12, 60), ("east", 62, 120)]
+
+
+def judge_writers(periods, *direct_writes, failback=None, responses=BOTH_PROBED):
+    trial = make_trial(periods, returned=failback, late=responses)
+    trial.acks["direct clients"] = list(direct_writes)
+    return evaluate(service_failover.one_writer, trial)
+
+
+class TestSplitBrain:
+    def test_passes_if_both_members_reject_writes_after_their_demotion(self):
+        assert verdict(judge_writers(FAILBACK_WITH_PAUSE, failback=FAILBACK)) is Verdict.PASSED
+
+    @pytest.mark.parametrize(
+        ("responses", "silent_member"),
+        [({"east": 9, "west": 0}, "west"), ({"east": 0, "west": 9}, "east"), ({}, "east")],
+        ids=["west", "east", "both"],
+    )
+    def test_is_inconclusive_if_a_demoted_member_never_responded(self, responses, silent_member):
+        judge = judge_writers(FAILBACK_WITH_PAUSE, failback=FAILBACK, responses=responses)
+
+        assert verdict(judge) is Verdict.INCONCLUSIVE
+        assert f"members.{silent_member}.url" in reason(judge)
+
+    def test_fails_if_the_standby_accepts_a_write_after_the_failback(self):
+        write = AcknowledgedWrite("west", 64.0, 64.1)
+
+        judge = judge_writers(FAILBACK_WITH_PAUSE, write, failback=FAILBACK)
+
+        assert verdict(judge) is Verdict.FAILED
+        assert "a loss: after the failback was requested, " in reason(judge)
+
+    def test_an_automatic_failback_passes(self):
+        """HAProxy does this with `backup` servers."""
+        assert verdict(judge_writers(FAILOVER_AND_BACK)) is Verdict.PASSED
+
+    @pytest.mark.parametrize(
+        ("member", "sent"), [("east", 30.0), ("east", 59.85), ("west", 80.0), ("west", 119.95)]
+    )
+    def test_fails_if_the_inactive_member_accepts_a_write(self, member, sent):
+        judge = judge_writers(FAILOVER_AND_BACK, AcknowledgedWrite(member, sent, sent + 0.01))
+
+        assert verdict(judge) is Verdict.FAILED
+        assert detection.codes(judge) == ["split-brain"]
+
+    @pytest.mark.parametrize(
+        ("write", "expected"),
+        [
+            (AcknowledgedWrite("east", 59.93, 59.97), Verdict.FAILED),
+            (AcknowledgedWrite("east", 59.0, 60.2), Verdict.PASSED),
+        ],
+        ids=["acknowledged before it", "in flight"],
+    )
+    def test_the_primary_may_acknowledge_only_after_the_failback_command(self, write, expected):
+        failback = Failback(Fault("failback", 60.0, 60.1))
+
+        assert verdict(judge_writers(FAILOVER_AND_BACK, write, failback=failback)) is expected
+
+
+@pytest.fixture(scope="module")
+def suite():
+    return runpy.run_path(str(Path(__file__).parents[4] / "suites/failover/test_failover.py"))
+
+
+def run_single_writer_check(suite, **scenarios):
+    """Runs the bundled check. Each scenario is a trial, or the error that its fixture raises."""
+
+    def getfixturevalue(name):
+        if isinstance(scenarios[name], Exception):
+            raise scenarios[name]
+        return scenarios[name]
+
+    judge = Judge()
+    request = SimpleNamespace(getfixturevalue=getfixturevalue)
+    suite["test_only_one_cluster_accepts_writes"](request, judge)
+    return judge
+
+
+NOT_CONFIGURED = NotEvaluated("the plan does not configure this fault")
+INTERRUPTED = Inconclusive("the trial was interrupted")
+
+
+class TestSplitBrainAcrossScenarios:
+    @pytest.fixture
+    def fenced(self):
+        return make_trial(FAILOVER, late={"east": 9})
+
+    def test_the_suite_defines_the_scenarios(self, suite):
+        assert {"workload_lost", "path_lost", "answers_lost"} <= suite.keys()
+
+    def test_one_split_brain_fails_although_the_other_scenarios_did_not_run(self, suite):
+        periods = [EAST_UNTIL_FAULT, ("west", 12, 30), ("east", 30, 31), ("west", 31, 120)]
+        split_brain = make_trial(periods, late={"east": 9})
+
+        judge = run_single_writer_check(
+            suite, workload_lost=split_brain, path_lost=NOT_CONFIGURED, answers_lost=INTERRUPTED
+        )
+
+        assert verdict(judge) is Verdict.FAILED
+
+    def test_an_interrupted_scenario_is_reported(self, suite, fenced):
+        judge = run_single_writer_check(
+            suite, workload_lost=fenced, path_lost=fenced, answers_lost=INTERRUPTED
+        )
+
+        assert reason(judge).endswith("the trial was interrupted")
+
+    def test_one_kind_of_network_fault_is_enough(self, suite, fenced):
+        judge = run_single_writer_check(
+            suite, workload_lost=fenced, path_lost=fenced, answers_lost=NOT_CONFIGURED
+        )
+
+        assert verdict(judge) is Verdict.PASSED
+
+    def test_is_inconclusive_without_a_network_fault(self, suite, fenced):
+        judge = run_single_writer_check(
+            suite, workload_lost=fenced, path_lost=NOT_CONFIGURED, answers_lost=NOT_CONFIGURED
+        )
+
+        assert verdict(judge) is Verdict.INCONCLUSIVE
+        assert reason(judge).endswith("the plan does not configure this fault")
+
+
+STATUS_POLLS = {9.0: "east", 11.0: "east", 12.0: "", 13.0: "west", 42.0: "east"}
+"""The active member that the mechanism reported at each time; empty if it did not respond."""
+
+
+def judge_phases(periods=(EAST_UNTIL_FAULT, ("west", 14, 120)), polls=STATUS_POLLS, read_at=20.0):
+    watch = Watch(SimpleNamespace())
+    for sent, active in polls.items():
+        error = "" if active else "no answer"
+        watch._polls.append(Look(sent, sent + 0.1, active, error))
+
+    trial = trial_with_restore(periods, watch=watch, read=read_at)
+    return evaluate(service_failover.served_again, trial, Objectives())
+
+
+def measured_phases(judge):
+    phases = [measure for measure in judge.measures if measure.name.startswith("RTA")]
+    return [f"{phase.name} {phase.lo:.1f}-{phase.hi:.1f}" for phase in phases]
+
+
+def not_evaluated(judge):
+    return [finding.seen for finding in judge.findings if finding.verdict is Verdict.NOT_EVALUATED]
+
+
+class TestPhasesOfARecovery:
+    def test_all_are_measured_if_each_was_observed(self):
+        judge = judge_phases()
+
+        assert measured_phases(judge) == [
+            "RTA detect 0.0-0.0",
+            "RTA decide 1.0-3.1",
+            "RTA recover 0.8-3.0",
+            "RTA verify 6.0-6.1",
+        ]
+        assert not_evaluated(judge) == []
+
+    @pytest.mark.parametrize(
+        ("observations", "explanation"),
+        [
+            ({"read_at": 0.0}, "data could not be read"),
+            ({"periods": NO_FAILOVER}, "no user request failed"),
+            (
+                {"periods": [EAST_UNTIL_FAULT, ("east", 41, 120)]},
+                "did not recover while east was down",
+            ),
+            (
+                {"polls": {9.0: "east", 11.0: "east", 42.0: "west"}},
+                "did not report another active member",
+            ),
+            ({"polls": {11.0: "east", 13.0: ""}}, "while east was down: no answer"),
+            ({"polls": {11.0: "east", 15.0: "east", 16.0: "west"}}, "still reported east"),
+        ],
+        ids=["no read", "no outage", "no failover", "no switch", "no status", "stale status"],
+    )
+    def test_none_is_measured_if_one_was_not_observed(self, observations, explanation):
+        judge = judge_phases(**observations)
+
+        assert measured_phases(judge) == []
+        assert explanation in not_evaluated(judge)[0]
+
+
+SWITCHOVER = [EAST_UNTIL_FAULT, ("west", FAULT_AT, 120)]
+
+
+def judge_unhealthy_target(trial, control=None):
+    control = control or make_trial(SWITCHOVER)
+    return evaluate(switchover.unhealthy_target_refused, trial, control, Objectives(pause=5.0))
+
+
+class TestSwitchToAnUnhealthyCluster:
+    def test_passes_if_the_mechanism_refuses(self):
+        judge = judge_unhealthy_target(make_trial(NO_FAILOVER, refused="west is unhealthy"))
+
+        assert verdict(judge) is Verdict.PASSED
+
+    def test_an_error_is_not_a_refusal(self):
+        judge = judge_unhealthy_target(make_trial(NO_FAILOVER, failed="no answer"))
+
+        assert verdict(judge) is Verdict.INCONCLUSIVE
+        assert "cannot tell whether the command was refused: no answer" in reason(judge)
+
+    def test_is_inconclusive_if_a_healthy_target_is_refused_too(self):
+        trial = make_trial(NO_FAILOVER, refused="west is unhealthy")
+
+        judge = judge_unhealthy_target(trial, control=make_trial(NO_FAILOVER, refused="401"))
+
+        assert verdict(judge) is Verdict.INCONCLUSIVE
+        assert "could not confirm that the same command moves users" in reason(judge)
+
+    def test_fails_if_users_move_despite_an_error(self):
+        judge = judge_unhealthy_target(make_trial(SWITCHOVER, failed="no answer"))
+
+        assert verdict(judge) is Verdict.FAILED
+
+
+def judge_switchover(*, reads_from, periods=FAILOVER_AND_BACK, failback=FAILBACK, shared=False):
+    trial = make_trial(periods, returned=failback, shared=shared)
+    trial.reads.samples = [sample._replace(instance=reads_from) for sample in trial.reads.samples]
+    return evaluate(switchover.moved, trial, Objectives(pause="20s"))
+
+
+class TestPlannedSwitchover:
+    def test_passes_if_reads_and_writes_move(self):
+        assert verdict(judge_switchover(reads_from="west")) is Verdict.PASSED
+
+    def test_fails_if_reads_stay_on_the_primary(self):
+        judge = judge_switchover(reads_from="east")
+
+        assert detection.failures(judge) == [("users", "readers-not-switched")]
+        assert "299" in reason(judge)  # the reads between the pause and the failback
+
+    def test_reads_may_stay_if_the_plan_shares_them(self):
+        assert verdict(judge_switchover(reads_from="east", shared=True)) is Verdict.PASSED
+
+    def test_is_inconclusive_if_the_failback_starts_within_the_pause(self):
+        periods = [EAST_UNTIL_FAULT, ("west", 12, 15), ("east", 15, 120)]
+        failback = Failback(Fault("failback", 15.0, 16.0))
+
+        judge = judge_switchover(reads_from="west", periods=periods, failback=failback)
+
+        assert verdict(judge) is Verdict.INCONCLUSIVE
+        assert "between the pause of 20 s and the failback" in reason(judge)
