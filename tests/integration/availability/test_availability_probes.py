@@ -426,7 +426,7 @@ def test_a_settled_inventory_has_every_workload_with_its_scheduled_pods(shop):
         "Deployment shop/mailer",
         "StatefulSet shop/sessions",
     }
-    assert [finding for finding in spread.placement(shop) if not finding.ok] == []
+    assert [finding for finding in spread.placement(shop) if not finding.is_passed] == []
 
 
 def test_pods_get_the_default_toleration_of_the_cluster(ha_cluster):

@@ -182,7 +182,7 @@ def objects_that_consume(resource, namespace):
 def is_reported_as_bounded(resource, namespace, quotas):
     """The answer of TEN-QUO-003."""
     findings = {finding.subject: finding for finding in resource_limits.bounded(namespace, quotas)}
-    return findings[f"{namespace}: {resource}"].ok
+    return findings[f"{namespace}: {resource}"].is_passed
 
 
 def test_a_resource_is_bounded_if_a_zero_quota_denies_every_consumer(plane):
