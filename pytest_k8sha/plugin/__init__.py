@@ -84,7 +84,7 @@ def _prepare_suites(config: pytest.Config) -> None:
         from pytest_k8sha.plugin.collection.suite_files import UnselectedFiles
 
         bundled_suites.resolve_earlier_node_ids(config)
-        bundled_suites.refuse_incomplete_pattern(config)
+        bundled_suites.resolve_shell_pattern(config)
         config.pluginmanager.register(UnselectedFiles(config), "k8sha-unselected-files")
 
 

@@ -120,12 +120,13 @@ def test_a_name_is_a_keyword_if_the_argument_is_a_subfolder(inner):
     assert collected(inner, "--pyargs", package, "-k=test_volumes_come_clean") == ["TEN-VOL-001"]
 
 
-def test_a_shell_pattern_that_misses_the_moved_files_is_refused(inner):
+def test_a_shell_pattern_for_all_files_selects_the_whole_suite(inner):
     files = SUITES.glob("tenancy/test_*.py")
 
-    result = inner.pytester.runpytest_inprocess("--co", *files)
+    items, _ = inner.pytester.inline_genitems(*files)
 
-    assert result.ret == pytest.ExitCode.USAGE_ERROR
+    collected = {spec.id for item in items if (spec := spec_of(item.function))}
+    assert collected >= {check for check, node in EARLIER.items() if node.startswith("tenancy/")}
 
 
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")

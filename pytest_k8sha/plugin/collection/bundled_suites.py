@@ -48,20 +48,30 @@ def resolve_earlier_node_ids(config: pytest.Config) -> None:
         config.args = list(dict.fromkeys(current))  # a test can be there under both names
 
 
-def refuse_incomplete_pattern(config: pytest.Config) -> None:
-    """Raises `pytest.UsageError` for what a shell makes of ``SUITE/test_*.py``, if the suite has packages.
+def resolve_shell_pattern(config: pytest.Config) -> None:
+    """Replaces what a shell makes of ``SUITE/test_*.py`` with the suite's folder.
 
-    In earlier releases that was the whole suite. Such a run could now pass without most of its checks.
+    In earlier releases that pattern was the whole suite. It misses the packages, so a run could pass without most
+    of its checks.
     """
-    paths = set(_paths(config))
-    suites = {path.parent for path in paths if path.parent.parent == bundled("suites")}
-    for suite in sorted(suites):
-        named = {path for path in paths if path.is_relative_to(suite)}
+    paths = _paths(config)
+    files = {
+        path for path, argument in zip(paths, config.args, strict=True) if "::" not in argument
+    }
+
+    whole_suites = set()
+    for suite in bundled("suites").iterdir():
+        named = {path for path in files if path.is_relative_to(suite)}
         if named == set(suite.glob("test_*.py")) and any(suite.glob("*/test_*.py")):
-            raise pytest.UsageError(
-                f"{suite}/test_*.py omits the checks in the subfolders of this suite; "
-                f"name the folder {suite} instead, and select tests with -k"
-            )
+            whole_suites.add(suite)
+    if not whole_suites:
+        return
+
+    arguments = [
+        str(path.parent) if path.parent in whole_suites else argument
+        for path, argument in zip(paths, config.args, strict=True)
+    ]
+    config.args = list(dict.fromkeys(arguments))
 
 
 def suite_of(file: Path) -> str:
