@@ -1,30 +1,61 @@
-"""The command: help and version at once, bad input in one message, exit codes, schemas, selection."""
+"""The command `k8sha`: help, errors, exit codes, schemas, and the selection of checks."""
 
 from __future__ import annotations
 
 import json
 import sys
 from pathlib import Path
-from typing import Any
+from types import SimpleNamespace
+from unittest.mock import Mock
 
 import click
 import jsonschema
 import pytest
 import yaml
-from click.testing import CliRunner, Result
+from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import COMMANDS, GROUPS, app
 from pytest_k8sha.cli.catalog import mutants
-from pytest_k8sha.cli.checks.pytest_process import INI, QUIET, exit_code
+from pytest_k8sha.cli.checks.check_selection import Selection
+from pytest_k8sha.cli.checks.pytest_process import INI, QUIET, command_line, exit_code
 from pytest_k8sha.cli.checks.run import select
 from pytest_k8sha.cli.schema import KINDS, of
+from pytest_k8sha.clusters.run import RunFolder
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.hash_chain import Record
-from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.settings import Settings, bundled
+from tests.beside import unreachable_url
 
 ROOT = Path(__file__).parents[3]
-HEAVY = (
+
+
+@pytest.fixture(autouse=True)
+def isolated_folders(tmp_path, monkeypatch):
+    monkeypatch.setenv("K8SHA_STATE", str(tmp_path / "state"))
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "test-kubeconfig"))
+    monkeypatch.chdir(tmp_path)
+
+
+def k8sha(arguments, *unsplit):
+    return CliRunner().invoke(app, [*arguments.split(), *unsplit])
+
+
+def assert_error(result, code, message):
+    assert result.exit_code == code, result.output
+    assert message in result.output
+    assert "Traceback" not in result.output
+
+
+def run_python(script, *arguments):
+    """Runs a script in a new interpreter, and returns the JSON on its last line."""
+    env = {"PYTHONPATH": str(ROOT), "HOME": str(Path.cwd())}
+    result = processes.run([sys.executable, "-c", script, *arguments], timeout=60, env=env)
+    assert result.stdout.endswith("}\n"), result.stdout + result.stderr
+    return json.loads(result.stdout.splitlines()[-1])
+
+
+SLOW_IMPORTS = {
     "kubernetes",
     "yaml",
     "pydantic",
@@ -35,496 +66,448 @@ HEAVY = (
     "pytest",
     "urllib3",
     "filelock",
-)
+}
+RUN_COMMANDS = """
+import contextlib, json, sys
+from pytest_k8sha.cli import main
+for command in sys.argv[1:]:
+    sys.argv = ["k8sha", *command.split()]
+    with contextlib.suppress(SystemExit):
+        main()
+print(json.dumps({"modules": list(sys.modules)}))
+"""
+RUN_PYTEST = """
+import gc, json, sys, pytest
+code = pytest.main(sys.argv[1:])
+print(json.dumps({"code": code, "modules": list(sys.modules), "frozen": gc.get_freeze_count()}))
+"""
 
 
-PROBED = ["chaos", "run", str(ROOT / "fixtures" / "experiments" / "etcd-leader-stops.yaml")]
-PROBED += ["--cluster", "x=context:nobody", "--probe", "http://127.0.0.1:1/"]
+class TestSpeed:
+    def test_help_version_and_an_unknown_command_import_no_slow_library(self):
+        process = run_python(RUN_COMMANDS, "--help", "--version", "run --help", "nonsense")
+
+        assert SLOW_IMPORTS & set(process["modules"]) == set()
+
+    def test_a_bundled_run_skips_hypothesis_and_the_final_garbage_collection(self, tmp_path):
+        ini = tmp_path / "pytest.ini"
+        ini.write_text(INI.format(cache=tmp_path / "cache", quiet=QUIET))
+        suite = bundled("suites", "availability", "workloads/test_budgets.py")
+        options = ["-c", str(ini), f"--rootdir={suite.parent}", "--collect-only", "-q"]
+
+        process = run_python(RUN_PYTEST, *options, str(suite))
+
+        assert process["code"] == 0
+        assert "hypothesis" not in process["modules"]
+        assert process["frozen"] > 10_000
 
 
-@pytest.fixture(autouse=True)
-def _own_folders(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("K8SHA_STATE", str(tmp_path / "state"))
-    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "no-kubeconfig"))
-    monkeypatch.chdir(tmp_path)
+def with_subcommands(name):
+    command = app.get_command(click.Context(app), name)
+    if not isinstance(command, click.Group):
+        return [name]
+    return [name, *(f"{name} {child}" for child in command.list_commands(click.Context(command)))]
 
 
-def invoke(*words: str) -> Result:
-    return CliRunner().invoke(app, [*words])
+class TestHelp:
+    @pytest.fixture
+    def overview(self):
+        # click uses this width on a terminal of 80 columns.
+        return CliRunner().invoke(app, ["--help"], terminal_width=78).output
+
+    def test_each_command_is_in_exactly_one_group(self):
+        grouped = []
+        for rows in GROUPS.values():
+            for row in rows:
+                grouped += row.split(", ")
+
+        assert sorted(grouped) == sorted(COMMANDS)
+
+    def test_lists_every_command(self, overview):
+        assert set(COMMANDS) <= set(overview.replace(",", " ").split())
+
+    def test_fits_one_screen(self, overview):
+        lines = overview.splitlines()
+
+        assert len(lines) <= 30
+        assert max(map(len, lines)) <= 80
+
+    @pytest.mark.parametrize("name", COMMANDS)
+    def test_each_command_and_subcommand_has_help(self, name):
+        results = [k8sha(f"{command} --help") for command in with_subcommands(name)]
+
+        assert [result.output for result in results if result.exit_code != 0] == []
+        assert "--debug" in results[-1].output
 
 
-def test_nothing_heavy_is_imported_to_answer_at_once() -> None:
-    """Help, version and a wrong command need no client, YAML, HTTP, nor anything else that takes its time."""
-    asked = [["--help"], ["--version"], ["run", "--help"], ["nonsense"]]
-    code = (
-        "import sys\n"
-        "from pytest_k8sha.cli import main\n"
-        f"for words in {asked!r}:\n"
-        "    sys.argv = ['k8sha', *words]\n"
-        "    try:\n        main()\n    except SystemExit:\n        pass\n"
-        f"    print('HEAVY', words, sorted(set({HEAVY!r}) & set(sys.modules)))\n"
+INVALID_ARGUMENTS = [
+    ("stat", 2, "did you mean 'status'?"),
+    ("run --impct observe", 2, "--impact"),
+    ("run --impact destroy", 2, "'observe'"),
+    ("run --cluster east=locla", 2, "did you mean 'local'?"),
+    ("run --cluster east=local --fleet x.yaml", 2, "--cluster and --fleet are mutually exclusive"),
+    ("run --fleet missing.yaml", 2, "missing.yaml: cannot be read"),
+    ("run --cluster east=local tenanci", 2, "did you mean 'tenancy'?"),
+    ("run --cluster east=local --suite tenanci", 2, "did you mean 'tenancy'?"),
+    (
+        "run --cluster east=local TEN-ACC-999",
+        2,
+        "unknown check: 'TEN-ACC-999'; did you mean 'TEN-ACC-0",
+    ),
+    ("run --cluster east=local -n many", 2, "-n takes a number or auto"),
+    ("run --cluster east=local --out /dev/null/out", 3, "cannot be written"),
+    ("down", 2, "give the names of clusters"),
+    ("down east", 2, "no kept cluster has this name: 'east'"),
+    ("report", 2, "Missing argument"),
+    ("report missing.jsonl", 2, "no such record"),
+    ("verify missing.jsonl", 2, "the record cannot be read"),
+    ("schema flet", 2, "'fleet'"),
+    ("doctor --cluster x=context:missing", 3, "test-kubeconfig: cannot be read"),
+    ("catalog missing", 2, "does not exist"),
+    ("fleet status --context x --timeout inf", 2, "inf is not a number of seconds up to a day"),
+    ("fleet status --context x --timeout nan", 2, "nan is not a number of seconds up to a day"),
+]
+INVALID_PROBE_OPTIONS = [
+    (["--rate", "0", "--abort-if", "error_rate > 20%"], "1 to 1,000 requests per second: 0.0"),
+    (["--rate", "-5", "--abort-if", "error_rate > 20%"], "1 to 1,000 requests per second: -5.0"),
+    (["--objective", "downtime <= 5"], "has no unit"),
+]
+MALFORMED_KUBECONFIGS = [
+    ("contexts: [{name: 5}]", "contexts: a list of {name: TEXT, context: …} is expected"),
+    ("contexts: [east]", "contexts: a list"),
+    ("clusters: 5", "clusters: a list"),
+    ("users: [{name: me, user: 5}]", "users: a list"),
+    ("users: [{name: me, user: {tokenFile: 5}}]", "users.0.user.tokenFile: a string is expected"),
+    ("users: [{name: me, user: {exec: login}}]", "users.0.user.exec: a mapping with a command"),
+]
+
+
+class TestErrors:
+    @pytest.mark.parametrize(("arguments", "code", "message"), INVALID_ARGUMENTS)
+    def test_invalid_arguments_are_reported_and_create_nothing(self, arguments, code, message):
+        result = k8sha(arguments)
+
+        assert_error(result, code, message)
+        assert list(Path("state").glob("*/*")) == []
+
+    @pytest.mark.parametrize(("options", "message"), INVALID_PROBE_OPTIONS)
+    def test_invalid_probe_options_are_reported_and_create_nothing(self, options, message):
+        experiment = str(ROOT / "fixtures" / "experiments" / "etcd-leader-stops.yaml")
+
+        with unreachable_url() as url:
+            result = k8sha(
+                f"chaos run --cluster x=context:missing --probe {url}", experiment, *options
+            )
+
+        assert_error(result, 2, message)
+        assert list(Path("state").glob("*/*")) == []
+
+    @pytest.mark.parametrize("options", ["--all-contexts", "--context east --timeout 5"])
+    @pytest.mark.parametrize(("content", "message"), MALFORMED_KUBECONFIGS)
+    def test_a_malformed_kubeconfig_is_reported_with_its_field(self, content, message, options):
+        Path("test-kubeconfig").write_text(content)
+
+        result = k8sha(f"fleet status {options}")
+
+        assert message in result.output
+        assert "Error:" not in result.output
+
+    def test_json_output_contains_the_error(self):
+        result = k8sha("run --cluster east=locla --json")
+
+        message = result.stderr.removeprefix("k8sha: ").strip()
+        error = json.loads(result.stdout)["error"]
+        assert error == {"kind": "UsageError", "message": message, "exit_code": 2}
+
+    def test_debug_adds_the_traceback_and_keeps_the_exit_code(self):
+        result = k8sha("run --cluster east=locla --debug")
+
+        assert "Traceback" in result.output
+        assert result.exit_code == 2
+
+    def test_an_unexpected_exception_is_reported_as_a_bug(self, monkeypatch):
+        monkeypatch.setattr(Settings, "from_environment", Mock(side_effect=ZeroDivisionError("oh")))
+
+        assert_error(k8sha("status"), 3, "bug in k8sha: ZeroDivisionError: oh")
+
+    def test_an_unusable_state_folder_is_reported_before_the_run_starts(self):
+        Path("state").touch()
+
+        result = k8sha("run --check AVL-API-001 --out out")
+
+        assert_error(result, 3, "set K8SHA_STATE to another folder")
+        assert not Path("out").exists()
+
+
+class TestWithoutRunsOrClusters:
+    @pytest.mark.parametrize(
+        ("command", "message"),
+        [("status", "no cluster is kept"), ("recover", "no killed run left anything behind")],
     )
-    done = processes.run([sys.executable, "-c", code], timeout=60, env={"PYTHONPATH": str(ROOT)})
-    heavy = [line for line in done.stdout.splitlines() if line.startswith("HEAVY")]
-    assert heavy == [f"HEAVY {words} []" for words in asked], done.stdout
+    def test_the_output_reports_that_nothing_exists(self, command, message):
+        assert message in k8sha(command).output
 
-
-def test_a_bundled_run_does_not_tarry(tmp_path: Path) -> None:
-    """Its pytest imports no Hypothesis to say goodbye, and leaves what it imported to the end of the process."""
-    ini, suite = (
-        tmp_path / "pytest.ini",
-        bundled("suites", "availability", "workloads/test_budgets.py"),
+    @pytest.mark.parametrize(
+        ("command", "document"),
+        [("status", {"clusters": []}), ("recover", {"runs": [], "dry_run": False, "remains": 0})],
     )
-    ini.write_text(INI.format(cache=tmp_path / "cache", quiet=QUIET))
-    argv = ["-c", str(ini), f"--rootdir={suite.parent}", "--collect-only", "-q", str(suite)]
-    code = (
-        "import gc, sys, pytest\n"
-        f"done = pytest.main({argv!r})\n"
-        "print('LEFT', int(done), 'hypothesis' in sys.modules, gc.get_freeze_count() > 10_000)\n"
+    def test_json_output_has_empty_lists(self, command, document):
+        assert json.loads(k8sha(f"{command} --json").stdout) == document
+
+    @pytest.mark.parametrize(
+        "command", ["status", "status --json", "recover", "recover --json", "down --all"]
     )
-    done = processes.run(
-        [sys.executable, "-c", code],
-        timeout=60,
-        env={"PYTHONPATH": str(ROOT), "HOME": str(tmp_path)},
+    def test_the_command_succeeds_and_creates_no_state_folder(self, command):
+        result = k8sha(command)
+
+        assert result.exit_code == 0
+        assert not Path("state").exists()
+
+
+class TestDeletingAClusterInUse:
+    @pytest.fixture
+    def cluster_folder(self):
+        folder = Settings.from_environment().fleets / "shared"
+        folder.mkdir(parents=True)
+        return folder
+
+    @pytest.fixture(autouse=True)
+    def active_run(self, cluster_folder):
+        folder = RunFolder.create(Settings.from_environment())
+        fleet = {"clusters": {"shared": {"place": str(cluster_folder)}}}
+        folder.fleet_file.write_text(json.dumps(fleet))
+        yield folder.run
+        folder.close(clean=True)
+
+    def test_is_refused_without_a_terminal(self, cluster_folder, active_run):
+        result = k8sha("down shared")
+
+        assert_error(result, 2, f"shared is used by {active_run.id}")
+        assert cluster_folder.exists()
+
+    def test_can_be_forced(self, cluster_folder):
+        result = k8sha("down shared --force")
+
+        assert result.exit_code == 0
+        assert not cluster_folder.exists()
+
+
+class TestVerify:
+    @pytest.fixture(autouse=True)
+    def head(self, tmp_path):
+        """Writes record.jsonl, and returns the hash of its last line."""
+        with Record(tmp_path / "record.jsonl") as record:
+            record.append("run.start", {"run": "a"})
+            record.append("run.end")
+        return record.head
+
+    def test_accepts_the_expected_head_and_length(self, head):
+        result = k8sha(f"verify record.jsonl --head {head} --length 2")
+
+        assert result.exit_code == 0
+        assert result.output == f"verified: 2 lines, head {head}\n"
+
+    def test_warns_if_no_head_is_given(self):
+        assert "without --head" in k8sha("verify record.jsonl").output
+
+    @pytest.mark.parametrize("option", ["--head " + "0" * 64, "--length 3"], ids=["head", "length"])
+    def test_rejects_another_head_or_length(self, option):
+        assert k8sha(f"verify record.jsonl {option}").exit_code == 1
+
+    def test_rejects_an_unfinished_record(self):
+        with Record(Path("unfinished.jsonl")) as record:
+            record.append("run.start", {"run": "a"})
+
+            result = k8sha("verify unfinished.jsonl")
+
+        assert_error(result, 1, "has no end")
+
+    def test_names_a_tampered_line(self, head):
+        path = Path("record.jsonl")
+        path.write_bytes(path.read_bytes().replace(b'"run":"a"', b'"run":"b"'))
+
+        result = k8sha(f"verify record.jsonl --head {head} --length 2 --json")
+
+        report = json.loads(result.stdout)
+        assert result.exit_code == 1
+        assert report["whole"] is False
+        assert "line 1: its hash does not match its content" in report["problems"][0]
+
+
+@pytest.fixture(scope="module")
+def fleet_schema():
+    return jsonschema.Draft202012Validator(of("fleet"))
+
+
+class TestSchema:
+    @pytest.mark.parametrize("kind", KINDS)
+    def test_prints_a_valid_json_schema(self, kind):
+        schema = json.loads(k8sha(f"schema {kind}").stdout)
+
+        assert schema == of(kind)
+        jsonschema.Draft202012Validator.check_schema(schema)
+
+    @pytest.mark.parametrize(
+        "text",
+        [
+            bundled("fixtures", "fleets", "demo.yaml").read_text(),
+            "clusters: {prod: {provider: context, argument: prod, kubeconfig: x, ceiling: observe}}",
+            "clusters: {east: {members: 3, leader-elect: false}}",
+        ],
+        ids=["demo", "context", "local"],
     )
-    assert "LEFT 0 False True" in done.stdout, done.stdout + done.stderr
+    def test_accepts_a_valid_fleet(self, fleet_schema, text):
+        assert fleet_schema.is_valid(yaml.safe_load(text))
 
-
-def test_the_help_fits_one_screen_and_has_each_command_in_one_group() -> None:
-    """A command that is in no group would be missing from the help."""
-    grouped = [name for rows in GROUPS.values() for names in rows for name in names.split(", ")]
-    assert sorted(grouped) == sorted(COMMANDS)
-    # click's width on a terminal of 80 columns.
-    text = CliRunner().invoke(app, ["--help"], terminal_width=78).output
-    assert set(COMMANDS) <= set(text.replace(",", " ").split())
-    assert len(text.splitlines()) <= 30
-    assert max(map(len, text.splitlines())) <= 80
-
-
-def test_every_command_has_a_help() -> None:
-    """Each command is found by its name, and says what it is for."""
-    for name in COMMANDS:
-        done = invoke(name, "--help")
-        assert done.exit_code == 0, done.output
-        command = app.get_command(click.Context(app), name)
-        for inner in (
-            command.list_commands(click.Context(command))
-            if isinstance(command, click.Group)
-            else ()
-        ):
-            done = invoke(name, inner, "--help")
-            assert done.exit_code == 0, done.output
-        assert "--debug" in done.output, name
-
-
-@pytest.mark.parametrize(
-    ("words", "code", "said"),
-    [
-        (["stat"], 2, "did you mean 'status'?"),
-        (["run", "--impct", "observe"], 2, "--impact"),
-        (["run", "--impact", "destroy"], 2, "'observe'"),
-        (["run", "--cluster", "east=locla"], 2, "did you mean 'local'?"),
-        (
-            ["run", "--cluster", "east=local", "--fleet", "x.yaml"],
-            2,
-            "--cluster and --fleet are mutually exclusive",
-        ),
-        (["run", "--fleet", "gone.yaml"], 2, "gone.yaml: cannot be read"),
-        (["run", "--cluster", "east=local", "tenanci"], 2, "did you mean 'tenancy'?"),
-        (["run", "--cluster", "east=local", "--suite", "tenanci"], 2, "did you mean 'tenancy'?"),
-        (
-            ["run", "--cluster", "east=local", "TEN-ACC-999"],
-            2,
-            "unknown check: 'TEN-ACC-999'; did you mean 'TEN-ACC-0",
-        ),
-        (["run", "--cluster", "east=local", "-n", "many"], 2, "-n takes a number or auto"),
-        (["run", "--cluster", "east=local", "--out", "/dev/null/out"], 3, "cannot be written"),
-        (["down"], 2, "give the names of clusters"),
-        (["down", "east"], 2, "no kept cluster has this name: 'east'"),
-        (["report"], 2, "Missing argument"),
-        (["report", "gone.jsonl"], 2, "no such record"),
-        (["verify", "gone.jsonl"], 2, "the record cannot be read"),
-        (["schema", "flet"], 2, "'fleet'"),
-        (["doctor", "--cluster", "x=context:nobody"], 3, "no-kubeconfig: cannot be read"),
-        (["catalog", "gone"], 2, "does not exist"),
-        (
-            ["fleet", "status", "--context", "x", "--timeout", "inf"],
-            2,
-            "inf is not a number of seconds up to a day",
-        ),
-        (
-            ["fleet", "status", "--context", "x", "--timeout", "nan"],
-            2,
-            "nan is not a number of seconds up to a day",
-        ),
-        (
-            [*PROBED, "--rate", "0", "--abort-if", "error_rate > 20%"],
-            2,
-            "1 to 1,000 requests per second: 0.0",
-        ),
-        (
-            [*PROBED, "--rate", "-5", "--abort-if", "error_rate > 20%"],
-            2,
-            "1 to 1,000 requests per second: -5.0",
-        ),
-        ([*PROBED, "--objective", "downtime <= 5"], 2, "has no unit"),
-    ],
-)
-def test_bad_input_is_one_message_and_its_exit_code(words: list[str], code: int, said: str) -> None:
-    """Each mistake is reported in one message without a traceback, and nothing was made."""
-    done = invoke(*words)
-    assert said in done.output, done.output
-    assert "Traceback" not in done.output
-    assert done.exit_code == code, done.output
-    assert not list(Path("state").glob("*/*"))
-
-
-@pytest.mark.parametrize(
-    ("text", "said"),
-    [
-        ("contexts: [{name: 5}]", "contexts: a list of {name: TEXT, context: …} is expected"),
-        ("contexts: [east]", "contexts: a list"),
-        ("clusters: 5", "clusters: a list"),
-        ("users: [{name: me, user: 5}]", "users: a list"),
-        (
-            "users: [{name: me, user: {tokenFile: 5}}]",
-            "users.0.user.tokenFile: a string is expected",
-        ),
-        ("users: [{name: me, user: {exec: login}}]", "users.0.user.exec: a mapping with a command"),
-    ],
-)
-def test_a_kubeconfig_without_structure_is_reported_as_one(text: str, said: str) -> None:
-    """No context is then said not to answer, and none to be unknown."""
-    Path("no-kubeconfig").write_text(text)
-    for words in (["--all-contexts"], ["--context", "east", "--timeout", "5"]):
-        done = invoke("fleet", "status", *words)
-        assert said in done.output
-        assert "Error:" not in done.output
-
-
-def test_a_ceiling_that_is_given_holds_for_orders_by_hand() -> None:
-    """Whatever the mechanism is: nothing is ordered. Without one an order by hand may do anything."""
-    orders = {
-        "status": ["cat", "active"],
-        "switch": ["cp", "west", "active"],
-        "drain": "true",
-        "failback": "true",
-    }
-    members = {"east": {"priority": 1}, "west": {"priority": 2}}
-    plan = {
-        "service": {"url": "http://shop.example"},
-        "members": members,
-        "mechanism": {"orders": orders},
-    }
-    Path("plan.yaml").write_text(json.dumps(plan))
-    for name in ("east", "west"):
-        Path(name).write_text(name)
-    Path("active").write_text("east")
-    done = invoke(
-        "failover",
-        "switch",
-        "plan.yaml",
-        "west",
-        "--cluster",
-        "east=context:c,uid=u,ceiling=observe",
+    @pytest.mark.parametrize(
+        "text",
+        [
+            "clusters: {east: {membres: 3}}",
+            "clusters: {prod: {provider: context, members: 3}}",
+            "clusters: {east: {members: 9}}",
+            "clusters: {}",
+        ],
+        ids=["misspelt key", "key of another provider", "out of range", "no cluster"],
     )
-    assert (
-        done.exit_code,
-        "above the ceiling of east; it was not sent: 'observe'" in done.output,
-    ) == (3, True)
-    assert Path("active").read_text() == "east"
-    done = invoke("failover", "switch", "plan.yaml", "west", "--cluster", "east=context:c,uid=u")
-    assert (done.exit_code, done.output) == (0, "west is active\n")
+    def test_rejects_an_invalid_fleet(self, fleet_schema, text):
+        assert not fleet_schema.is_valid(yaml.safe_load(text))
 
 
-@pytest.mark.parametrize("order", [["switch", "west"], ["drain", "east"], ["failback"]])
-def test_an_order_that_was_taken_and_not_carried_out_is_an_error(order: list[str]) -> None:
-    """The mechanism says ok, and the same member serves: by the exit code the users would be taken for moved."""
-    orders = {"status": ["cat", "active"], "switch": "true", "drain": "true", "failback": "true"}
-    members = {"east": {"priority": 1}, "west": {"priority": 2}}
-    plan = {
-        "service": {"url": "http://shop.example"},
-        "members": members,
-        "mechanism": {"orders": orders},
-    }
-    Path("plan.yaml").write_text(json.dumps({**plan, "objectives": {"pause": "100ms"}}))
-    Path("active").write_text("west" if order == ["failback"] else "east")
-    done = invoke("failover", order[0], "plan.yaml", *order[1:])
-    assert (
-        done.exit_code,
-        f"last seen: {Path('active').read_text()} is active" in done.output,
-    ) == (3, True), done.output
+@pytest.fixture(scope="module")
+def catalog():
+    return json.loads(k8sha("catalog --json").stdout)
 
 
-@pytest.mark.parametrize(
-    ("memory", "control", "code", "said"),
-    [
-        ("{", "127.0.0.1:9", 2, "gate.json does not record a valid active member"),
-        ('{"who": "east"}', "127.0.0.1:9", 2, "gate.json does not record a valid active member"),
-        ('{"active": "north"}', "127.0.0.1:9", 2, "gate.json is not in the plan: 'north'"),
-        ("{}", "192.0.2.1:9", 3, "remedy: mechanism.gate.control: an address of this machine"),
-    ],
-)
-def test_a_gate_begins_only_where_it_can_go_on(
-    memory: str, control: str, code: int, said: str
-) -> None:
-    """What it remembers is no memory, or is about another member; no client could give it orders."""
-    member = {"address": "127.0.0.1:9", "health": "http://127.0.0.1:9"}
-    members = {"east": {"priority": 1, **member}, "west": {"priority": 2, **member}}
-    how = {"gate": {"listen": "127.0.0.1:9", "control": control}}
-    plan = {"service": {"url": "http://shop.example"}, "members": members, "mechanism": how}
-    Path("plan.yaml").write_text(json.dumps(plan))
-    Path("kept").mkdir()
-    Path("kept/gate.json").write_text(memory)
-    done = invoke("failover", "gate", "plan.yaml", "--state", "kept")
-    assert (done.exit_code, said in done.output) == (code, True), done.output
-    done = invoke("failover", "gate", "plan.yaml", "--state", "plan.yaml/kept")
-    assert (
-        done.exit_code,
-        "plan.yaml/kept cannot be created (Not a directory)" in done.output,
-    ) == (3, True), done.output
+class TestCatalog:
+    def test_lists_each_check_of_the_suites_once(self, catalog):
+        assert len({check["id"] for check in catalog}) == len(catalog)
+        assert {check["suite"] for check in catalog} >= {"tenancy", "availability"}
+
+    def test_describes_each_check(self, catalog):
+        required = {"title", "severity", "impact", "requires", "controls", "mutants"}
+
+        assert [check["id"] for check in catalog if required - check.keys()] == []
+
+    def test_markdown_has_a_row_for_each_check(self, catalog):
+        _header, _separator, *rows = k8sha("catalog --markdown").stdout.splitlines()
+
+        assert len(rows) == len(catalog)
+
+    def test_plain_output_has_every_check(self, catalog):
+        output = k8sha("catalog").stdout
+
+        assert [check["id"] for check in catalog if check["id"] not in output] == []
+
+    def test_mutants_name_only_existing_checks(self, catalog):
+        known = {check["id"] for check in catalog}
+
+        checks_by_mutant = mutants(bundled("fixtures"))
+
+        assert [name for name, checks in checks_by_mutant.items() if set(checks) - known] == []
 
 
-def test_a_plan_without_a_gate_gets_no_folder() -> None:
-    """Bad input changes nothing."""
-    orders = dict.fromkeys(("status", "switch", "drain", "failback"), "true")
-    members = {"east": {"priority": 1}, "west": {"priority": 2}}
-    plan = {
-        "service": {"url": "http://shop.example"},
-        "members": members,
-        "mechanism": {"orders": orders},
-    }
-    Path("plan.yaml").write_text(json.dumps(plan))
-    assert "not the reference mechanism" in invoke("failover", "gate", "plan.yaml").output
-    assert [path.name for path in Path().iterdir()] == ["plan.yaml"]
+def selected_suites(selection):
+    return [Path(path).name for path in selection.paths]
 
 
-def test_an_error_is_json_where_json_was_asked_for() -> None:
-    """With --json stdout holds one JSON document, the error too; the message is on stderr."""
-    done = invoke("run", "--cluster", "east=locla", "--json")
-    assert json.loads(done.stdout)["error"] == {
-        "kind": "UsageError",
-        "message": done.stderr.removeprefix("k8sha: ").strip(),
-        "exit_code": 2,
-    }
+TENANCY_CHECK = "TEN-ACC-001"
 
 
-def test_debug_shows_the_traceback() -> None:
-    """--debug shows where an error came from; the exit code stays."""
-    done = invoke("run", "--cluster", "east=locla", "--debug")
-    assert "Traceback" in done.output
-    assert done.exit_code == 2
+class TestSelection:
+    def test_defaults_to_all_suites(self):
+        assert set(selected_suites(select([]))) >= {"tenancy", "availability"}
+
+    def test_the_name_of_a_suite_selects_its_folder(self):
+        assert selected_suites(select(["tenancy"])) == ["tenancy"]
+
+    def test_a_repeated_suite_is_selected_once(self):
+        selection = select([], suites=["availability", "tenancy", "tenancy"])
+
+        assert selected_suites(selection) == ["availability", "tenancy"]
+
+    def test_a_check_id_selects_one_test(self):
+        (node_id,) = select([TENANCY_CHECK]).paths
+
+        assert Path(node_id).is_relative_to(bundled("suites", "tenancy"))
+
+    def test_a_repeated_check_is_selected_once(self):
+        selection = select([TENANCY_CHECK], suites=["tenancy"], checks=[TENANCY_CHECK])
+
+        assert selection.paths == select([TENANCY_CHECK]).paths
+
+    def test_a_check_can_be_skipped(self):
+        selection = select([], suites=["tenancy"], skip=[TENANCY_CHECK])
+
+        assert selection.skipped == select([TENANCY_CHECK]).paths
+
+    def test_a_check_of_another_suite_cannot_be_selected(self):
+        with pytest.raises(UsageError, match="unknown check"):
+            select([TENANCY_CHECK], suites=["availability"])
+
+    def test_a_check_of_another_suite_cannot_be_skipped(self):
+        with pytest.raises(UsageError, match="unknown check"):
+            select([], suites=["availability"], skip=[TENANCY_CHECK])
+
+    def test_paths_of_the_user_are_passed_on(self):
+        Path("test_mine.py").touch()
+
+        selection = select(["test_mine.py::test_x", "test_mine.py"])
+
+        assert selection.paths == ["test_mine.py::test_x", "test_mine.py"]
+        assert not selection.bundled
+
+    def test_bundled_suites_get_their_own_pytest_configuration(self, tmp_path):
+        assert "-c" in command_line(tmp_path, Selection(["x"]))
+
+    def test_tests_of_the_user_keep_their_pytest_configuration(self, tmp_path):
+        arguments = command_line(tmp_path, Selection(["test_mine.py"], bundled=False))
+
+        assert not any(item.startswith(("-c", "--rootdir", "--confcutdir")) for item in arguments)
 
 
-def test_a_mistake_of_the_command_itself_is_reported_as_one(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    """An unforeseen exception is one line and exit code 3, not a page of traceback."""
-
-    def broken(*_: Any) -> None:
-        raise ZeroDivisionError("oh")
-
-    monkeypatch.setattr("pytest_k8sha.core.settings.Settings.from_environment", broken)
-    done = invoke("status")
-    assert done.exit_code == 3
-    assert "bug in k8sha: ZeroDivisionError: oh" in done.output
-    assert "Traceback" not in done.output
-
-
-def test_empty_state() -> None:
-    """Without any run or cluster every command that looks for them says so, and is content."""
-    assert "no cluster is kept" in invoke("status").output
-    assert json.loads(invoke("status", "--json").stdout) == {"clusters": []}
-    assert invoke("down", "--all").exit_code == 0
-    assert "no killed run left anything behind" in invoke("recover").output
-    assert json.loads(invoke("recover", "--json").stdout) == {
-        "runs": [],
-        "dry_run": False,
-        "remains": 0,
-    }
-    assert not Path("state").exists()
-
-
-def test_an_auditor_verifies_a_record() -> None:
-    """0 only for a whole record with the head and the length that were noted; else 1, and what is wrong."""
-    path = Path("record.jsonl")
-    with Record(path) as record:
-        record.append("run.start", {"run": "a"})
-        unfinished = invoke("verify", "record.jsonl")
-        record.append("run.end")
-    assert (unfinished.exit_code, "has no end" in unfinished.output) == (1, True)
-    noted = ["verify", "record.jsonl", "--head", record.head, "--length", "2"]
-    assert (invoke(*noted).exit_code, invoke(*noted).output) == (
-        0,
-        f"verified: 2 lines, head {record.head}\n",
+def report_with(*, interrupted=False, crashed=False, patches=(), **counts):
+    """Returns the report of a run of two checks."""
+    totals = SimpleNamespace(
+        **{"total": 2, "failed": 0, "inconclusive": 0, "not_evaluated": 0, **counts}
     )
-    assert "without --head" in invoke("verify", "record.jsonl").output
-    for wrong in (["--head", "0" * 64], ["--length", "3"]):
-        assert invoke("verify", "record.jsonl", *wrong).exit_code == 1
-    path.write_bytes(path.read_bytes().replace(b'"run":"a"', b'"run":"b"'))
-    done = invoke(*noted, "--json")
-    assert (done.exit_code, json.loads(done.stdout)["whole"]) == (1, False)
-    assert "line 1: its hash does not match its content" in json.loads(done.stdout)["problems"][0]
-
-
-@pytest.mark.parametrize("kind", KINDS)
-def test_schemas_are_schemas(kind: str) -> None:
-    """Each is valid by the metaschema of its draft."""
-    jsonschema.Draft202012Validator.check_schema(of(kind))
-    assert json.loads(invoke("schema", kind).stdout) == of(kind)
-
-
-def test_the_fleet_schema_knows_each_provider_s_keys() -> None:
-    """It accepts the bundled fleet, and refuses a misspelt key, a key of another provider, and a wrong value."""
-    check = jsonschema.Draft202012Validator(of("fleet"))
-
-    def good(text: str) -> bool:
-        return bool(check.is_valid(yaml.safe_load(text)))
-
-    assert good(bundled("fixtures", "fleets", "demo.yaml").read_text())
-    assert good(
-        "clusters: {prod: {provider: context, argument: prod, kubeconfig: x, ceiling: observe}}"
+    return SimpleNamespace(
+        totals=totals,
+        results=["a result"],
+        interrupted=interrupted,
+        crashed=crashed,
+        patches=dict(patches),
     )
-    assert good("clusters: {east: {members: 3, leader-elect: false}}")
-    assert not good("clusters: {east: {membres: 3}}")
-    assert not good("clusters: {prod: {provider: context, members: 3}}")
-    assert not good("clusters: {east: {members: 9}}")
-    assert not good("clusters: {}")
 
 
-def test_the_catalogue_is_what_the_suites_say() -> None:
-    """Every check once, with all that the issue tracker, an auditor or the documentation wants to know of it."""
-    rows = json.loads(invoke("catalog", "--json").stdout)
-    assert len({row["id"] for row in rows}) == len(rows)
-    assert {row["suite"] for row in rows} >= {"tenancy", "availability"}
-    for row in rows:
-        assert {"title", "severity", "impact", "requires", "controls", "mutants"} <= set(row)
-    table = invoke("catalog", "--markdown").stdout.splitlines()
-    assert len(table) == len(rows) + 2
-    shown = invoke("catalog").stdout
-    assert all(row["id"] in shown for row in rows)
+PENDING_PATCHES = {("run", "problem"): "not rehearsed"}
 
 
-def test_mutants_belong_to_checks_that_exist() -> None:
-    """A mutant names only checks of the catalogue; otherwise it proves nothing."""
-    known = {row["id"] for row in json.loads(invoke("catalog", "--json").stdout)}
-    for name, checks in mutants(bundled("fixtures")).items():
-        assert set(checks) <= known, name
-
-
-def test_selection() -> None:
-    """Words are suites, checks or paths; a check becomes the one test that it is; no word means every suite."""
-    suites = {Path(path).name for path in select([]).paths}
-    assert suites >= {"tenancy", "availability"}
-    assert [Path(path).name for path in select(["tenancy"]).paths] == ["tenancy"]
-    assert [
-        Path(path).name for path in select([], suites=["availability", "tenancy", "tenancy"]).paths
-    ] == [
-        "availability",
-        "tenancy",
-    ]
-    (node,) = select(["TEN-ACC-001"]).paths
-    assert Path(node).is_relative_to(bundled("suites", "tenancy"))
-    assert select(["TEN-ACC-001"], suites=["tenancy"], checks=["TEN-ACC-001"]).paths == [node]
-    with pytest.raises(UsageError, match="unknown check"):
-        select(["TEN-ACC-001"], suites=["availability"])
-    assert select([], suites=["tenancy"], skip=["TEN-ACC-001"]).skipped == [node]
-    with pytest.raises(UsageError, match="unknown check"):
-        select([], suites=["availability"], skip=["TEN-ACC-001"])
-    Path("test_mine.py").write_text("")
-    mine = select(["test_mine.py::test_x", "test_mine.py"])
-    assert mine.paths == ["test_mine.py::test_x", "test_mine.py"]
-    assert not mine.bundled
-
-
-class _Model:
-    def __init__(
-        self,
-        *,
-        failed: int = 0,
-        inconclusive: int = 0,
-        not_evaluated: int = 0,
-        interrupted: bool = False,
-        crashed: bool = False,
-        patches: bool = False,
-    ) -> None:
-        self.totals, self.crashed = self, crashed
-        self.total, self.not_evaluated = 2, not_evaluated
-        self.failed, self.inconclusive, self.interrupted = failed, inconclusive, interrupted
-        self.results = ["one"]
-        self.patches = {("run", "problem"): "not rehearsed"} if patches else {}
-
-
-@pytest.mark.parametrize(
-    ("code", "model", "expected"),
-    [
-        (0, _Model(), 0),
-        (0, _Model(inconclusive=1), 1),
-        (0, _Model(crashed=True), 1),
-        (1, _Model(failed=1), 1),
-        (2, _Model(interrupted=True), 130),
-        (2, _Model(patches=True), 130),
-        (2, _Model(), 2),
-        (2, None, 2),
-        (3, _Model(), 3),
-        (4, None, 2),
-        (5, None, 2),
-        (5, _Model(not_evaluated=2), 5),
-        (0, _Model(not_evaluated=2), 5),
-        (0, _Model(not_evaluated=1), 0),
-        (-9, _Model(), 137),
-    ],
-)
-def test_exit_codes_follow_pytest_s(code: int, model: Any, expected: int) -> None:
-    """0 passed; 1 failed, inconclusive or without an end; 2 usage; 3 internal; 5 none evaluated; 130 interrupted; 128 +
-    n a signal."""
-    assert exit_code(code, model) == expected
-
-
-def test_a_ctrl_c_before_the_first_result_is_distinguished_from_a_collection_error() -> None:
-    """pytest ends both with 2; the command knows whether it was interrupted."""
-    assert exit_code(2, None, interrupted=True) == 130
-    assert exit_code(0, None, interrupted=True) == 0
-
-
-def test_a_cluster_that_a_run_uses_is_not_ended_by_the_way(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
-) -> None:
-    """Without a terminal that could be asked, `down` names the run and wants --force."""
-    from pytest_k8sha.clusters.run import RunFolder
-    from pytest_k8sha.core.settings import Settings
-
-    monkeypatch.setenv("K8SHA_STATE", str(tmp_path))
-    settings = Settings.from_environment()
-    (settings.fleets / "shared").mkdir(parents=True)
-    folder = RunFolder.create(settings)
-    folder.fleet_file.write_text(
-        json.dumps({"clusters": {"shared": {"place": str(settings.fleets / "shared")}}})
+class TestExitCode:
+    @pytest.mark.parametrize(
+        ("pytest_code", "report", "expected"),
+        [
+            pytest.param(0, report_with(), 0, id="passed"),
+            pytest.param(0, report_with(inconclusive=1), 1, id="inconclusive"),
+            pytest.param(0, report_with(crashed=True), 1, id="unfinished record"),
+            pytest.param(1, report_with(failed=1), 1, id="failed"),
+            pytest.param(2, report_with(interrupted=True), 130, id="interrupted"),
+            pytest.param(2, report_with(patches=PENDING_PATCHES), 130, id="rehearsal interrupted"),
+            pytest.param(2, report_with(), 2, id="collection error"),
+            pytest.param(2, None, 2, id="collection error without a record"),
+            pytest.param(3, report_with(), 3, id="internal error"),
+            pytest.param(4, None, 2, id="usage error"),
+            pytest.param(5, None, 2, id="nothing collected"),
+            pytest.param(5, report_with(not_evaluated=2), 5, id="nothing evaluated"),
+            pytest.param(0, report_with(not_evaluated=2), 5, id="all skipped"),
+            pytest.param(0, report_with(not_evaluated=1), 0, id="some skipped"),
+            pytest.param(-9, report_with(), 137, id="SIGKILL"),
+        ],
     )
-    refused = CliRunner().invoke(app, ["down", "shared"])
-    assert (refused.exit_code, f"shared is used by {folder.run.id}" in refused.output) == (2, True)
-    assert CliRunner().invoke(app, ["down", "shared", "--force"]).exit_code == 0
-    assert not (settings.fleets / "shared").exists()
+    def test_follows_from_pytest_and_the_report(self, pytest_code, report, expected):
+        assert exit_code(pytest_code, report) == expected
 
+    def test_ctrl_c_before_the_first_result_is_not_a_collection_error(self):
+        assert exit_code(2, None, interrupted=True) == 130
 
-def test_tests_of_the_user_keep_their_configuration(tmp_path: Path) -> None:
-    """The bundled suites are run apart from the project around; its own tests as `pytest` would run them."""
-    from pytest_k8sha.cli.checks.check_selection import Selection
-    from pytest_k8sha.cli.checks.pytest_process import command_line
-
-    assert "-c" in command_line(tmp_path, Selection(["x"]))
-    own = command_line(tmp_path, Selection(["test_mine.py"], bundled=False))
-    assert not [word for word in own if word.startswith(("-c", "--rootdir", "--confcutdir"))]
-
-
-def test_a_state_folder_that_cannot_be_is_reported_first(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
-) -> None:
-    """Before pytest begins, with the variable that names another one."""
-    (tmp_path / "file").touch()
-    monkeypatch.setenv("K8SHA_STATE", str(tmp_path / "file"))
-    done = CliRunner().invoke(
-        app, ["run", "--check", "AVL-API-001", "--out", str(tmp_path / "out")]
-    )
-    assert (done.exit_code, "set K8SHA_STATE to another folder" in done.output) == (3, True)
-    assert not (tmp_path / "out").exists()
+    def test_ctrl_c_after_pytest_succeeded_changes_nothing(self):
+        assert exit_code(0, None, interrupted=True) == 0

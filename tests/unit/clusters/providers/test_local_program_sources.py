@@ -1,9 +1,9 @@
-"""Programs that are not on this machine: the ways to get them, in their order, and which version comes of it."""
+"""Where the programs of a local cluster come from, and which version is chosen."""
 
 from __future__ import annotations
 
-import dataclasses
 import socket
+from dataclasses import replace
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -26,11 +26,13 @@ from pytest_k8sha.clusters.providers.local.components import (
 from pytest_k8sha.clusters.providers.local.programs import EtcdTools, Finder
 from pytest_k8sha.core.errors import ProgramUnavailable
 from pytest_k8sha.core.settings import Settings
+from tests.beside import unreachable_url
 
 SERVERS = (APISERVER, CONTROLLER_MANAGER, SCHEDULER)
-CLIENT = """#!/bin/sh
-# A client of conda-forge whose packages hold scripts. Its arguments are kept.
-echo "$0 $@" >> {asked}
+DEFAULT_VERSION = "1.36.3"
+
+FAKE_CONDA = """
+echo "$0 $@" >> {log}
 while [ "$1" != -p ]; do shift; done
 /bin/mkdir -p "$2/bin"
 for name in {names}; do
@@ -38,258 +40,308 @@ for name in {names}; do
   /bin/chmod 755 "$2/bin/$name"
 done
 """
-PIXI = """#!/bin/sh
-echo "$0 $@" >> {asked}
-/bin/mkdir -p {place}/bin
-printf '#!/bin/sh\\necho etcd Version: {version}\\n' > {place}/bin/etcd
-/bin/chmod 755 {place}/bin/etcd
-echo {place}
+FAKE_PIXI = """
+echo "$0 $@" >> {log}
+/bin/mkdir -p {prefix}/bin
+printf '#!/bin/sh\\necho etcd Version: 3.4.16\\n' > {prefix}/bin/etcd
+/bin/chmod 755 {prefix}/bin/etcd
+echo {prefix}
+"""
+FAKE_GO = """
+case $1 in
+get) echo "require $*" >> go.mod ;;
+build) [ $2 = -v ] || exit 0  # the standard library
+  grep -q etcdctl go.mod || exit 1
+  while [ "$1" != -o ]; do shift; done; touch "$2/etcdctl" ;;
+esac
 """
 
 
 @pytest.fixture
-def settings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Settings:
-    """A machine with nothing on it, without the official downloads and without Go."""
-    (tmp_path / "path").mkdir()
-    monkeypatch.setenv("PATH", str(tmp_path / "path"))
+def bin_dir(tmp_path, monkeypatch):
+    """The only folder on PATH."""
+    folder = tmp_path / "path"
+    folder.mkdir()
+    monkeypatch.setenv("PATH", str(folder))
+    return folder
+
+
+@pytest.fixture
+def settings(tmp_path, bin_dir, monkeypatch):
+    """A machine without any program, without Go, and with the official downloads disabled."""
     monkeypatch.setattr(build, "go", lambda: None)
+    monkeypatch.setattr(download, "_platform", lambda: ("linux", "amd64"))
     return Settings(cache=tmp_path / "cache", state=tmp_path / "state", mirror="packages")
 
 
-def program(folder: Path, name: str, version: str) -> None:
-    """A program that tells a version, as the real ones do."""
-    folder.mkdir(parents=True, exist_ok=True)
-    (folder / name).write_text(f"#!/bin/sh\necho {name} v{version}\n")
-    (folder / name).chmod(0o755)
+def write_script(path, body):
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(f"#!/bin/sh\n{body}\n")
+    path.chmod(0o755)
 
 
-def client(tmp_path: Path, name: str, text: str, **words: object) -> Path:
-    """Puts a client of conda-forge on PATH; returns where it keeps its arguments."""
-    asked = tmp_path / "asked"
-    (tmp_path / "path" / name).write_text(text.format(asked=asked, **words))
-    (tmp_path / "path" / name).chmod(0o755)
-    return asked
+def install(folder, names, version):
+    """Creates programs that only print their version."""
+    for name in names:
+        write_script(folder / name, f"echo {name} v{version}")
 
 
-def versions(finder: Finder) -> dict[str, str]:
-    return {name: found.version for name, found in finder.all().items()}
-
-
-@pytest.mark.parametrize("name", ["micromamba", "mamba", "conda"])
-def test_conda_forge(settings: Settings, tmp_path: Path, name: str) -> None:
-    """Where no version is asked for, the newest package of conda-forge that will do gives all servers, once; they are
-    in the cache from then on, and nothing else is left of it."""
-    asked = client(tmp_path, name, CLIENT, names=" ".join(SERVERS), version="1.34.3")
-    said: list[str] = []
-    program(tmp_path / "path", KWOK, "0.7.0")
-    program(tmp_path / "path", ETCD, "3.5.16")
-    finder = Finder(settings, "1.36.3", progress=said.append)
-    assert finder.all()[SCHEDULER].source == "conda-forge"
-    assert versions(finder) == {**dict.fromkeys(SERVERS, "1.34.3"), ETCD: "3.5.16", KWOK: "0.7.0"}
-    (line,) = asked.read_text().splitlines()
-    assert f"/{name} create -y" in line
-    assert "--override-channels -c conda-forge kubernetes-server>=1.34.0,<1.37" in line
-    assert (
-        "Kubernetes 1.34.3: no version was requested, and this is the newest one available without a long build"
-        in said
+def install_conda(folder, *, provides, name="conda"):
+    """Creates a conda that installs this version of the servers. Returns the log of its calls."""
+    log = folder / "conda.log"
+    write_script(
+        folder / name, FAKE_CONDA.format(log=log, names=" ".join(SERVERS), version=provides)
     )
-    assert not list((settings.cache / "src").iterdir())
+    return log
 
 
-def test_pixi(settings: Settings, tmp_path: Path) -> None:
-    """pixi makes an environment in its own cache, from which the program is copied."""
-    asked = client(tmp_path, "pixi", PIXI, place=tmp_path / "pixi", version="3.4.16")
-    assert Finder(settings, "1.36.3", progress=print).get(ETCD).version == "3.4.16"
-    assert "exec -c conda-forge -s etcd>=3.4.16,<3.7" in asked.read_text()
-    assert (tmp_path / "pixi" / "bin" / "etcd").exists()
+def versions(programs):
+    return {name: program.version for name, program in programs.items()}
 
 
-def test_a_version_that_is_asked_for(settings: Settings, tmp_path: Path) -> None:
-    """Of a version that is asked for just that package is taken, and what is on the machine in another one is not."""
-    asked = client(tmp_path, "conda", CLIENT, names=" ".join(SERVERS), version="1.35.2")
-    for name in SERVERS:
-        program(tmp_path / "path", name, "1.36.1")
-    assert Finder(settings, "1.35.2", exact=True, progress=print).get(APISERVER).version == "1.35.2"
-    assert "kubernetes-server==1.35.2" in asked.read_text()
-    with pytest.raises(ProgramUnavailable, match=r"gave Kubernetes 1\.35\.2, not .*==1\.35\.3"):
-        Finder(settings, "1.35.3", exact=True, progress=print).get(APISERVER)
+class TestCondaForge:
+    @pytest.fixture(autouse=True)
+    def other_programs(self, bin_dir):
+        install(bin_dir, [KWOK], "0.7.0")
+        install(bin_dir, [ETCD], "3.5.16")
+
+    @pytest.mark.parametrize("client", ["micromamba", "mamba", "conda"])
+    def test_provides_the_missing_servers(self, settings, bin_dir, client):
+        log = install_conda(bin_dir, provides="1.34.3", name=client)
+
+        programs = Finder(settings, DEFAULT_VERSION).all()
+
+        assert programs[SCHEDULER].source == "conda-forge"
+        assert versions(programs) == {
+            **dict.fromkeys(SERVERS, "1.34.3"),
+            ETCD: "3.5.16",
+            KWOK: "0.7.0",
+        }
+        assert f"/{client} create -y" in log.read_text()
+        assert (
+            "--override-channels -c conda-forge kubernetes-server>=1.34.0,<1.37" in log.read_text()
+        )
+
+    def test_installs_once_and_keeps_only_the_programs(self, settings, bin_dir):
+        log = install_conda(bin_dir, provides="1.34.3")
+        finder = Finder(settings, DEFAULT_VERSION)
+
+        first = finder.all()
+        second = finder.all()
+
+        assert versions(second) == versions(first)
+        assert len(log.read_text().splitlines()) == 1
+        assert list((settings.cache / "src").iterdir()) == []
+
+    def test_a_version_other_than_the_default_is_explained(self, settings, bin_dir):
+        install_conda(bin_dir, provides="1.34.3")
+        messages = []
+
+        Finder(settings, DEFAULT_VERSION, progress=messages.append).all()
+
+        assert (
+            "Kubernetes 1.34.3: no version was requested, and this is the newest one available without a long build"
+            in messages
+        )
+
+    def test_a_requested_version_is_installed_despite_another_on_path(self, settings, bin_dir):
+        log = install_conda(bin_dir, provides="1.35.2")
+        install(bin_dir, SERVERS, "1.36.1")
+
+        server = Finder(settings, "1.35.2", exact=True).get(APISERVER)
+
+        assert server.version == "1.35.2"
+        assert "kubernetes-server==1.35.2" in log.read_text()
+
+    def test_no_other_version_replaces_the_requested_one(self, settings, bin_dir):
+        install_conda(bin_dir, provides="1.35.2")
+        install(settings.cache / "bin" / "kubernetes-1.35.2", SERVERS, "1.35.2")
+
+        with pytest.raises(ProgramUnavailable, match=r"gave Kubernetes 1\.35\.2, not .*==1\.35\.3"):
+            Finder(settings, "1.35.3", exact=True).get(APISERVER)
+
+    def test_an_error_of_the_client_is_reported_with_the_alternatives(self, settings, bin_dir):
+        write_script(bin_dir / "conda", "echo no such package >&2; exit 1")
+
+        with pytest.raises(
+            ProgramUnavailable,
+            match=r"Go is not available to build it.*no such package.*K8SHA_BIN_DIR",
+        ):
+            Finder(settings, DEFAULT_VERSION).get(APISERVER)
 
 
-def test_a_client_that_fails(settings: Settings, tmp_path: Path) -> None:
-    """What the client said last is told, and what else would help."""
-    (tmp_path / "path" / "conda").write_text("#!/bin/sh\necho no such package >&2\nexit 1\n")
-    (tmp_path / "path" / "conda").chmod(0o755)
-    with pytest.raises(
-        ProgramUnavailable, match=r"Go is not available to build it.*no such package.*K8SHA_BIN_DIR"
-    ):
-        Finder(settings, "1.36.3", progress=print).get(APISERVER)
+def test_a_program_is_copied_from_the_cache_of_pixi(settings, bin_dir, tmp_path):
+    log = tmp_path / "pixi.log"
+    prefix = tmp_path / "pixi"
+    write_script(bin_dir / "pixi", FAKE_PIXI.format(log=log, prefix=prefix))
+
+    etcd = Finder(settings, DEFAULT_VERSION).get(ETCD)
+
+    assert etcd.version == "3.4.16"
+    assert "exec -c conda-forge -s etcd>=3.4.16,<3.7" in log.read_text()
+    assert (prefix / "bin" / "etcd").exists()
 
 
-def test_the_newest_version_on_the_machine(settings: Settings, tmp_path: Path) -> None:
-    """Without a version that is asked for, the newest one counts of which all servers are here, also before another
-    place; one that is newer than what is supported does not."""
-    finder = Finder(settings, "1.36.3", progress=print)
-    for version, names in {
-        "1.34.3": SERVERS,
-        "1.35.0": SERVERS,
-        "1.36.3": SERVERS[:2],
-        "1.37.0": SERVERS,
-    }.items():
-        for name in names:
-            program(settings.cache / "bin" / f"kubernetes-{version}", name, version)
-    for name in SERVERS:
-        program(tmp_path / "path", name, "1.34.9")
-    here = finder.here(KUBERNETES)
-    assert {found.version for found in here.values()} == {"1.35.0"}
-    assert len(here) == 3
+def test_the_newest_complete_and_supported_installation_is_chosen(settings, bin_dir):
+    cache = settings.cache / "bin"
+    install(cache / "kubernetes-1.34.3", SERVERS, "1.34.3")
+    install(bin_dir, SERVERS, "1.34.9")
+    install(cache / "kubernetes-1.35.0", SERVERS, "1.35.0")
+    install(cache / "kubernetes-1.36.3", SERVERS[:2], "1.36.3")  # incomplete
+    install(cache / "kubernetes-1.37.0", SERVERS, "1.37.0")  # unsupported
+
+    programs = Finder(settings, DEFAULT_VERSION).here(KUBERNETES)
+
+    assert versions(programs) == dict.fromkeys(SERVERS, "1.35.0")
 
 
-def test_what_goes_with_a_folder_that_is_named(settings: Settings, tmp_path: Path) -> None:
-    """To a kube-apiserver in a folder that the user names come servers of its version: a controller manager must not
-    be newer than its API server."""
-    asked = client(tmp_path, "mamba", CLIENT, names=" ".join(SERVERS), version="1.33.4")
-    program(tmp_path / "assets", APISERVER, "1.33.4")
-    program(tmp_path / "assets", ETCD, "3.5.1")
-    for name in SERVERS:
-        program(tmp_path / "path", name, "1.36.3")
-    program(tmp_path / "path", KWOK, "0.7.0")
-    named = dataclasses.replace(settings, kubebuilder_assets=tmp_path / "assets")
-    found = Finder(named, "1.36.3", progress=print).all()
-    assert {name: found[name].version for name in SERVERS} == dict.fromkeys(SERVERS, "1.33.4")
-    assert (found[APISERVER].source, found[SCHEDULER].source) == (
-        "KUBEBUILDER_ASSETS",
-        "conda-forge",
-    )
-    assert found[ETCD].version == "3.5.1"
-    assert "==1.33.4" in asked.read_text()
+def test_the_other_servers_match_the_api_server_in_kubebuilder_assets(settings, bin_dir, tmp_path):
+    """A controller manager must not be newer than its API server."""
+    assets = tmp_path / "assets"
+    install(assets, [APISERVER], "1.33.4")
+    install(assets, [ETCD], "3.5.1")
+    install(bin_dir, SERVERS, "1.36.3")
+    install(bin_dir, [KWOK], "0.7.0")
+    log = install_conda(bin_dir, provides="1.33.4", name="mamba")
+
+    programs = Finder(replace(settings, kubebuilder_assets=assets), DEFAULT_VERSION).all()
+
+    assert versions(programs) == {**dict.fromkeys(SERVERS, "1.33.4"), ETCD: "3.5.1", KWOK: "0.7.0"}
+    assert programs[APISERVER].source == "KUBEBUILDER_ASSETS"
+    assert programs[SCHEDULER].source == "conda-forge"
+    assert "==1.33.4" in log.read_text()
 
 
-def test_snapshots_want_a_newer_etcd(settings: Settings, tmp_path: Path) -> None:
-    """An etcd that is good enough for a cluster is none that snapshots are restored with."""
-    program(tmp_path / "path", ETCD, "3.4.16")
-    program(tmp_path / "path", "etcdutl", "3.6.16")
-    assert Finder(settings, "1.36.3", progress=print).get(ETCD).version == "3.4.16"
-    tools = EtcdTools(settings, "1.36.3")
-    assert tools.version("etcdutl") == (3, 6, 16)
-    with pytest.raises(ProgramUnavailable, match=r"3\.4\.16, not 3\.6\.16"):
-        tools.program(ETCD)
+class TestOldEtcd:
+    @pytest.fixture(autouse=True)
+    def old_etcd(self, bin_dir):
+        install(bin_dir, [ETCD], "3.4.16")
 
+    def test_can_run_a_cluster(self, settings):
+        assert Finder(settings, DEFAULT_VERSION).get(ETCD).version == "3.4.16"
 
-@pytest.mark.parametrize("why", ["refused", "no such name"])
-def test_no_network(settings: Settings, monkeypatch: pytest.MonkeyPatch, why: str) -> None:
-    """Where no server answers, every program goes on to the next way without a retry. Nothing is sent anywhere: the
-    port is closed, and no name is looked up."""
+    def test_cannot_restore_snapshots_even_with_a_new_etcdutl(self, settings, bin_dir):
+        install(bin_dir, ["etcdutl"], "3.6.16")
 
-    def unknown(*_: object, **__: object) -> None:
-        raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
+        tools = EtcdTools(settings, DEFAULT_VERSION)
 
-    mirror = "http://127.0.0.1:9"
-    if why == "no such name":
-        monkeypatch.setattr(socket, "getaddrinfo", unknown)
-        mirror = "http://mirror.invalid"
-    monkeypatch.setattr(download, "_platform", lambda: ("linux", "amd64"))
-    opened = Mock(wraps=download._open)
-    monkeypatch.setattr(download, "_open", opened)
+        assert tools.version("etcdutl") == (3, 6, 16)
+        with pytest.raises(ProgramUnavailable, match=r"3\.4\.16, not 3\.6\.16"):
+            tools.program(ETCD)
 
-    with pytest.raises(ProgramUnavailable, match="cannot be read"):
-        Finder(dataclasses.replace(settings, mirror=mirror), "1.36.3", progress=print).all()
+    def test_prepare_installs_a_new_etcd_with_its_tools(self, settings, bin_dir, monkeypatch):
+        install(bin_dir, SERVERS, "1.34.3")
+        install(bin_dir, [KWOK], "0.7.0")
 
-    urls = [call.args[0] for call in opened.call_args_list]
-    assert urls
-    assert len(urls) == len(set(urls))
+        def fake_build(_builder, family, folder):
+            install(folder, family.programs, family.version)
 
+        # Go exists only in this block, so the assertions cannot trigger a build.
+        with monkeypatch.context() as patch:
+            patch.setattr(build, "go", lambda: Path("go"))
+            patch.setattr(build.Builder, "build", fake_build)
+            Finder(settings, DEFAULT_VERSION).prepare()
 
-def test_the_plan(settings: Settings, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """What would be done is known without doing it, with the versions and the time that it takes."""
-    monkeypatch.setattr(download, "_platform", lambda: ("linux", "amd64"))
-    monkeypatch.setattr(build, "go", lambda: Path("/usr/bin/go"))
-    client(tmp_path, "micromamba", "")
-    ways = Finder(dataclasses.replace(settings, mirror=None), "1.36.3").ways
-    assert [way.plan for way in ways.of(KUBERNETES, [])] == [
-        "downloaded (1.36.3)",
-        "taken from conda-forge by micromamba (kubernetes-server>=1.34.0,<1.37)",
-        "built with go (1.36.3), which takes about 12 min",
-    ]
-    assert [way.name for way in ways.of(STORE, [])] == ["download", "conda-forge", "go build"]
-    assert [way.name for way in ways.of(STORE_TOOLS, [])] == ["download", "go build"]
-    notes: list[str] = []
-    assert [way.name for way in Finder(settings, "1.36.3").ways.of(KUBERNETES, notes)] == [
-        "conda-forge",
-        "go build",
-    ]
-    assert notes == ["K8SHA_MIRROR=packages disables the official downloads"]
-
-
-def test_the_mirror_none_starts_neither_conda_nor_go(settings, tmp_path, monkeypatch):
-    monkeypatch.setattr(build, "go", lambda: pytest.fail("a build was considered"))
-    client(tmp_path, "micromamba", f"#!/bin/sh\necho > {tmp_path}/started\n")
-
-    with pytest.raises(ProgramUnavailable, match="K8SHA_MIRROR=none"):
-        Finder(dataclasses.replace(settings, mirror="none"), "1.36.3").ensure(KUBERNETES)
-
-    assert not (tmp_path / "started").exists()
+        tools = EtcdTools(settings, DEFAULT_VERSION)
+        assert {tools.version(name) for name in STORE_TOOLS.programs} == {(3, 6, 16)}
+        assert Finder(settings, DEFAULT_VERSION).all()[ETCD].version == "3.6.16"
 
 
 @pytest.mark.parametrize(
-    ("server", "etcd", "gates"),
+    ("kubernetes", "etcd", "gates"),
     [
         ("1.34.3", "3.4.16", ("WatchList=false",)),
         ("1.36.3", "3.5.12", ("WatchList=false",)),
-        ("1.26.1", "3.4.16", ()),  # the gate is not known there
+        ("1.26.1", "3.4.16", ()),  # this version has no such gate
         ("1.34.3", "3.4.31", ()),
         ("1.34.3", "3.5.13", ()),
         ("1.36.3", "3.6.16", ()),
     ],
 )
-def test_an_etcd_that_does_not_tell_its_progress(
-    server: str, etcd: str, gates: tuple[str, ...]
-) -> None:
-    """KWOK's watches are refused on an old etcd, unless the API server serves them as it did before."""
-    assert server_gates(server, etcd) == gates
+def test_watch_list_is_disabled_if_etcd_lacks_progress_notifications(kubernetes, etcd, gates):
+    """Otherwise the API server rejects the watches of KWOK."""
+    assert server_gates(kubernetes, etcd) == gates
 
 
-def test_a_module_that_an_earlier_release_kept(tmp_path: Path) -> None:
-    """Version 0.1.0 kept a module of etcd without its tools in the cache; they are built all the same."""
-    kept = tmp_path / "src" / f"etcd-{STORE_TOOLS.version}"
-    kept.mkdir(parents=True)
-    (kept / "go.mod").write_text(
+@pytest.fixture(params=["connection refused", "unknown host"])
+def unreachable_mirror(request, monkeypatch):
+    if request.param == "unknown host":
+        error = socket.gaierror(socket.EAI_NONAME, "Name or service not known")
+        monkeypatch.setattr(socket, "getaddrinfo", Mock(side_effect=error))
+        yield "http://mirror.invalid"
+    else:
+        with unreachable_url() as url:
+            yield url
+
+
+def test_an_unreachable_mirror_is_not_retried(settings, unreachable_mirror, monkeypatch):
+    open_url = Mock(wraps=download._open)
+    monkeypatch.setattr(download, "_open", open_url)
+
+    with pytest.raises(ProgramUnavailable, match="cannot be read"):
+        Finder(replace(settings, mirror=unreachable_mirror), DEFAULT_VERSION).all()
+
+    urls = [call.args[0] for call in open_url.call_args_list]
+    assert urls
+    assert len(urls) == len(set(urls))
+
+
+class TestOrderOfSources:
+    @pytest.fixture
+    def settings(self, settings, bin_dir, monkeypatch):
+        """A machine on which every source is available."""
+        monkeypatch.setattr(build, "go", lambda: Path("/usr/bin/go"))
+        write_script(bin_dir / "micromamba", f"echo > {bin_dir}/started")
+        return replace(settings, mirror=None)
+
+    def test_each_source_describes_what_it_would_install(self, settings):
+        sources = Finder(settings, DEFAULT_VERSION).ways.of(KUBERNETES, [])
+
+        assert [source.plan for source in sources] == [
+            "downloaded (1.36.3)",
+            "taken from conda-forge by micromamba (kubernetes-server>=1.34.0,<1.37)",
+            "built with go (1.36.3), which takes about 12 min",
+        ]
+
+    @pytest.mark.parametrize(
+        ("family", "names"),
+        [(STORE, ["download", "conda-forge", "go build"]), (STORE_TOOLS, ["download", "go build"])],
+        ids=["etcd", "snapshot tools"],
+    )
+    def test_conda_forge_provides_etcd_but_not_its_tools(self, settings, family, names):
+        sources = Finder(settings, DEFAULT_VERSION).ways.of(family, [])
+
+        assert [source.name for source in sources] == names
+
+    def test_the_mirror_packages_disables_downloads(self, settings):
+        finder = Finder(replace(settings, mirror="packages"), DEFAULT_VERSION)
+        notes = []
+
+        sources = finder.ways.of(KUBERNETES, notes)
+
+        assert [source.name for source in sources] == ["conda-forge", "go build"]
+        assert notes == ["K8SHA_MIRROR=packages disables the official downloads"]
+
+    def test_the_mirror_none_starts_neither_conda_nor_go(self, settings, bin_dir, monkeypatch):
+        monkeypatch.setattr(build, "go", lambda: pytest.fail("a build was considered"))
+
+        with pytest.raises(ProgramUnavailable, match="K8SHA_MIRROR=none"):
+            Finder(replace(settings, mirror="none"), DEFAULT_VERSION).ensure(KUBERNETES)
+
+        assert not (bin_dir / "started").exists()
+
+
+def test_etcdctl_is_built_although_the_cached_go_module_lacks_it(tmp_path):
+    """Version 0.1.0 cached such a module."""
+    module = tmp_path / "src" / f"etcd-{STORE_TOOLS.version}"
+    module.mkdir(parents=True)
+    (module / "go.mod").write_text(
         "module k8sha/program\n\nrequire go.etcd.io/etcd/server/v3 v3.6.16\n"
     )
-    (kept / "done").touch()
-    go = tmp_path / "go"
-    go.write_text(
-        "#!/bin/sh\n"
-        "case $1 in\n"
-        'get) echo "require $*" >> go.mod ;;\n'
-        "build) [ $2 = -v ] || exit 0  # the standard library\n"
-        "  grep -q etcdctl go.mod || exit 1\n"
-        '  while [ "$1" != -o ]; do shift; done; touch "$2/etcdctl" ;;\n'
-        "esac\n"
-    )
-    go.chmod(0o755)
-    build.Builder(go, tmp_path / "src", print).build(STORE_TOOLS.only("etcdctl"), tmp_path / "bin")
+    (module / "done").touch()
+    write_script(tmp_path / "go", FAKE_GO)
+    builder = build.Builder(tmp_path / "go", tmp_path / "src", print)
+
+    builder.build(STORE_TOOLS.only("etcdctl"), tmp_path / "bin")
+
     assert (tmp_path / "bin" / "etcdctl").exists()
-
-
-def test_prepare_installs_the_snapshot_tools(
-    settings: Settings, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """After `prepare` nothing is left to build, even if an old etcd was already there, and clusters use the new one."""
-    for name, version in {
-        **dict.fromkeys(SERVERS, "1.34.3"),
-        ETCD: "3.4.16",
-        KWOK: "0.7.0",
-    }.items():
-        program(tmp_path / "path", name, version)
-    monkeypatch.setattr(build, "go", lambda: Path("go"))
-    monkeypatch.setattr(
-        build.Builder,
-        "build",
-        lambda _, family, target: [program(target, n, family.version) for n in family.programs],
-    )
-    Finder(settings, "1.36.3").prepare()
-    monkeypatch.setattr(build, "go", lambda: None)
-    assert {EtcdTools(settings, "1.36.3").version(name) for name in STORE_TOOLS.programs} == {
-        (3, 6, 16)
-    }
-    assert versions(Finder(settings, "1.36.3"))[ETCD] == "3.6.16"

@@ -1,13 +1,11 @@
-"""Which objects a backup must hold, and in which order they come back."""
+"""Which objects a backup of manifests must contain, and how they are restored."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Callable
 from contextlib import nullcontext
-from pathlib import Path
+from datetime import datetime
 from types import SimpleNamespace
-from typing import Any, cast
 
 import pytest
 from click.testing import CliRunner
@@ -26,403 +24,440 @@ from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.restore import manifests
 from pytest_k8sha.systems.etcd import restore_checks as etcd
+from tests import detection
+
+RBAC = "rbac.authorization.k8s.io/v1"
+ADMISSION = "admissionregistration.k8s.io/v1"
+DISCOVERY = "discovery.k8s.io/v1"
+
+BEFORE_BACKUP = "2026-01-01T00:00:00Z"
+BACKUP_TIME = "2026-12-17T02:00:00+00:00"
+AFTER_BACKUP = "2026-12-17T08:00:00Z"
 
 
-def named(
-    kind: str, name: str, namespace: str = "", *owners: str, api: str = "v1"
-) -> dict[str, Any]:
-    """An object with ``owners``, kinds that are its controllers."""
-    meta: dict[str, Any] = {"name": name, **({"namespace": namespace} if namespace else {})}
-    if owners:
-        meta["ownerReferences"] = [
-            {"kind": owner, "name": "o", "controller": True} for owner in owners
-        ]
-    return {"apiVersion": api, "kind": kind, "metadata": meta}
+def manifest(kind, name, namespace="", *, api="v1", owner="", metadata=None, **content):
+    metadata = {"name": name, **(metadata or {})}
+    if namespace:
+        metadata["namespace"] = namespace
+    if owner:
+        metadata["ownerReferences"] = [{"kind": owner, "name": "o", "controller": True}]
+    return {"apiVersion": api, "kind": kind, "metadata": metadata, **content}
 
 
-@pytest.mark.parametrize(
-    "obj",
-    [
-        named("Secret", "system-credentials", "shop"),
-        named("Deployment", "system-monitor", "shop", api="apps/v1"),
-        named("RoleBinding", "system:shop", "shop", api="rbac.authorization.k8s.io/v1"),
-        named("Namespace", "system-integration"),
-        named("Namespace", "kube-monitoring"),
-        named("ConfigMap", "rules", "kube-monitoring"),
-        named("PersistentVolumeClaim", "orders-1", "shop", "Cluster"),
-        named("Secret", "orders-superuser", "shop", "Cluster"),
-        named("Endpoints", "old-database", "shop"),
-        named("EndpointSlice", "old-database", "shop", api="discovery.k8s.io/v1"),
-        named("Node", "worker-1", "longhorn-system", api="longhorn.io/v1beta2"),
-        named("Event", "concert", "shop", api="example.com/v1"),
-        {**named("Teacher", "ada", "school", api="example.com/v1"), "subjects": ["algebra"]},
-    ],
-    ids=lambda obj: f"{obj['kind']}-{obj['metadata']['name']}",
-)
-def test_what_only_looks_like_the_clusters_own_must_come_back(obj: dict[str, Any]) -> None:
-    """Names that begin as the system's do, the claims and passwords of an operator, addresses that a user wrote, and
-    kinds of other groups that are called as those of the cluster."""
-    assert normalize.skipped(obj) == ""
-    assert completeness.compare({Key.of(obj): obj}, {}).counts[Class.MISSING] == 1
+def by_key(*objects):
+    return {Key.of(obj): obj for obj in objects}
 
 
-@pytest.mark.parametrize(
-    "obj",
-    [
-        named("Node", "worker-1"),
-        named("Event", "started", "shop", api="events.k8s.io/v1"),
-        named("PriorityClass", "system-node-critical", api="scheduling.k8s.io/v1"),
-        named("ClusterRoleBinding", "system:node", api="rbac.authorization.k8s.io/v1"),
-        named("PersistentVolumeClaim", "build-cache", "shop", "Pod"),
-        named("Pod", "orders-1", "shop", "Cluster"),
-        named("EndpointSlice", "orders-x7k2p", "shop", "Service", api="discovery.k8s.io/v1"),
-        named("Endpoints", "kubernetes", "default"),
-        named("EndpointSlice", "kubernetes", "default", api="discovery.k8s.io/v1"),
-    ],
-    ids=lambda obj: f"{obj['kind']}-{obj['metadata']['name']}",
-)
-def test_what_the_cluster_makes_again_is_left_out(obj: dict[str, Any]) -> None:
-    """Also a claim that lives no longer than its pod."""
-    assert normalize.skipped(obj)
+def kind_and_name(obj):
+    return f"{obj['kind']}-{obj['metadata']['name']}"
 
 
-@pytest.mark.parametrize(
-    ("obj", "meta", "content", "gone"),
-    [
-        (
-            named("FlowSchema", "global-default", api="flowcontrol.apiserver.k8s.io/v1"),
-            {"annotations": {"apf.kubernetes.io/autoupdate-spec": "false"}},
-            {"spec": {"matchingPrecedence": 1}},
-            {"spec": {"matchingPrecedence": 9900}},
-        ),
-        (
-            named("ClusterRoleBinding", "cluster-admin", api="rbac.authorization.k8s.io/v1"),
-            {"labels": {"kubernetes.io/bootstrapping": "rbac-defaults"}},
-            {
-                "subjects": [
-                    {"kind": "Group", "name": "system:masters"},
-                    {"kind": "User", "name": "alice"},
-                ]
-            },
-            {"subjects": [{"kind": "Group", "name": "system:masters"}]},
-        ),
-        (
-            named("ClusterRole", "view", api="rbac.authorization.k8s.io/v1"),
-            {
-                "labels": {"kubernetes.io/bootstrapping": "rbac-defaults"},
-                "annotations": {"rbac.authorization.kubernetes.io/autoupdate": "false"},
-            },
-            {"rules": [{"apiGroups": [""], "resources": ["pods", "secrets"], "verbs": ["get"]}]},
-            {"rules": [{"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]}]},
-        ),
-        (
-            named("Namespace", "orders", "shop", api="servicebus.azure.com/v1"),
-            {},
-            {"spec": {"sku": "Premium"}},
-            {},
-        ),
-        (
-            named("ServiceAccount", "builder", "shop"),
-            {},
-            {"secrets": [{"name": "registry"}, {"name": "builder-token-x7k2p"}]},
-            {"secrets": [{"name": "builder-token-9fq4z"}]},
-        ),
-    ],
-    ids=lambda one: one.get("kind") if isinstance(one, dict) else None,
-)
-def test_changes_to_objects_of_kubernetes_are_missed(
-    obj: dict[str, Any], meta: dict[str, Any], content: dict[str, Any], gone: dict[str, Any]
-) -> None:
-    """Objects of the API server's own that a user changed, a kind that is only called as one of Kubernetes, and the
-    credentials of a ServiceAccount: each is equal to itself, and not to what a new cluster has."""
-    obj = {**obj, "metadata": {**obj["metadata"], **meta}}
-    whole, left = {**obj, **content}, {**obj, **gone}
-    key = Key.of(obj)
-    for there, expected in ((whole, Class.EQUAL), (left, Class.DIFFERENT)):
-        assert completeness.compare({key: whole}, {key: there}).classes[key][0] is expected
+def inspection_of(folder, saved=(), live=(), **about):
+    content = Backup(folder, by_key(*saved), about=about)
+    return manifests.BackupInspection(folder, content, [], by_key(*live), {})
 
 
-def test_a_job_keeps_its_manual_selector() -> None:
-    """The API server refuses a Job with manualSelector that has none; any other gets a new one."""
-    template = {"metadata": {"labels": {"controller-uid": "u"}}}
-    spec = {"selector": {"matchLabels": {"controller-uid": "u"}}, "template": template}
-    job = named("Job", "import", "shop", api="batch/v1")
-    assert restore.clean({**job, "spec": {**spec, "manualSelector": True}})["spec"] == {
-        **spec,
-        "manualSelector": True,
-    }
-    assert restore.clean({**job, "spec": spec})["spec"] == {
-        "template": {"metadata": {"labels": {}}}
-    }
+def verdicts_by_name(judge):
+    return {finding.subject.rpartition("/")[2]: finding.verdict for finding in judge.findings}
 
 
-def test_endpoints_of_a_selector_are_the_clusters(tmp_path: Path) -> None:
-    """Those of a Service that selects its pods are worked out anew; those of one that does not, are in the backup
-    alone."""
-    selecting = {**named("Service", "orders", "shop"), "spec": {"selector": {"app": "orders"}}}
-    plain = {**named("Service", "old-database", "shop"), "spec": {}}
-    addresses = [named("Endpoints", name, "shop") for name in ("orders", "old-database", "nobodys")]
-    (tmp_path / "all.json").write_text(
-        json.dumps({"kind": "List", "items": [selecting, plain, *addresses]})
-    )
-    found = [key.name for key in backup.read(tmp_path).objects if key.kind == "Endpoints"]
-    assert found == ["old-database", "nobodys"]
+def fake_cluster(error_for=lambda _: None):
+    """Returns a cluster that raises the error, if any, that ``error_for`` returns for an applied object."""
 
-
-def test_what_judges_others_is_restored_last() -> None:
-    """No server answers for a webhook in a new cluster: what it would refuse is there before it."""
-    admission = "admissionregistration.k8s.io/v1"
-    given = [
-        named("ValidatingWebhookConfiguration", "deeds", api=admission),
-        named("ValidatingAdmissionPolicy", "deeds", api=admission),
-        named("APIService", "v1.deeds.example.com", api="apiregistration.k8s.io/v1"),
-        named("Deployment", "web", "shop", api="apps/v1"),
-        named("Ingress", "web", "shop", api="networking.k8s.io/v1"),
-        named("Namespace", "shop"),
-        named("CustomResourceDefinition", "deeds", api="apiextensions.k8s.io/v1"),
-    ]
-    order = [key.kind for key, _ in restore.in_order({Key.of(one): one for one in given})]
-    assert order[:4] == ["CustomResourceDefinition", "Namespace", "Deployment", "Ingress"]
-    assert order[4:] == [
-        "APIService",
-        "ValidatingAdmissionPolicy",
-        "ValidatingWebhookConfiguration",
-    ]
-
-
-def test_a_backup_of_what_each_cluster_has_restores_nothing(tmp_path: Path) -> None:
-    """Rules leave out all that it holds: that is no restore that went well, neither by the command nor by the check."""
-    held = Backup(
-        tmp_path,
-        {Key.of(one): one for one in (named("Namespace", "default"), named("Node", "worker-1"))},
-    )
-    cluster: Any = SimpleNamespace(state=SimpleNamespace(made=True), ceiling=Impact.DISRUPT)
-    with pytest.raises(UsageError, match="contains no restorable objects"):
-        restore.restore(held, cluster)
-
-
-def test_an_empty_cluster_has_nothing_to_back_up(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """An empty backup would restore, which proves nothing; no folder is made for it."""
-    here = {Key.of(one): one for one in (named("Namespace", "default"), named("Node", "worker-1"))}
-    monkeypatch.setattr(backup, "_server_time", lambda _: BEGAN)
-    monkeypatch.setattr(backup, "inventory", lambda _: (here, {}))
-    cluster: Any = SimpleNamespace(name="east")
-    with pytest.raises(NotEvaluated, match="nothing to back up"):
-        backup.make(cluster, tmp_path / "backup")
-    assert not (tmp_path / "backup").exists()
-
-
-def served(answer: Callable[[dict[str, Any]], Exception | None]) -> Any:
-    """A cluster of ours whose API server raises what ``answer`` says to an object that is applied."""
-
-    def request(*_: str, body: dict[str, Any], **__: Any) -> None:
-        if error := answer(body):
+    def request(*_, body, **__):
+        error = error_for(body)
+        if error:
             raise error
 
-    discovery = SimpleNamespace(
-        find=lambda *_: SimpleNamespace(path=lambda *words: "/".join(words))
-    )
-    client = SimpleNamespace(discovery=discovery, request=request)
-    return SimpleNamespace(
-        client=client,
-        name="east",
-        state=SimpleNamespace(made=True, provider="kind"),
-        ceiling=Impact.DISRUPT,
-    )
+    resource = SimpleNamespace(path=lambda *segments: "/".join(segments))
+    client = SimpleNamespace(discovery=SimpleNamespace(find=lambda *_: resource), request=request)
+    state = SimpleNamespace(made=True, provider="kind")
+    return SimpleNamespace(client=client, name="east", state=state, ceiling=Impact.DISRUPT)
 
 
-def said(status: int, *causes: str) -> ApiError:
-    """An answer of an API server; ``causes`` are as ``FIELD: MESSAGE``."""
-    reported = [dict(zip(("field", "message"), cause.split(": "), strict=True)) for cause in causes]
+def api_error(status, *causes):
     return ApiError(
-        status, method="PATCH", path="/", message=str(causes), details={"causes": reported}
+        status, method="PATCH", path="/", message=str(causes), details={"causes": list(causes)}
     )
 
 
-def test_no_answer_is_no_refusal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """What got none may be there all the same, and then it is restored; else that is unknown. What then lacks its
-    namespace is as open; what the server refuses by its own rules is not."""
-    broken = TransportError("timeout", method="PATCH", path="/", cause="30 s")
-    answers = {
-        "forbidden": said(403),
-        "lost": broken,
-        "busy": said(503),
-        "there": broken,
-        "without": said(404),
-    }
-    objects = {Key.of(one): one for one in (named("Secret", name, "n") for name in answers)}
-    there = {key: obj for key, obj in objects.items() if key.name == "there"}
-    monkeypatch.setattr(restore, "_RETRY_TIMEOUT", 0.01)
-    monkeypatch.setattr(restore, "inventory", lambda _: ({}, {}))
-    monkeypatch.setattr(backup, "inventory", lambda _: (there, {}))
-    judge = Judge()
-    seen = manifests.BackupInspection(tmp_path, Backup(tmp_path, objects), [], {}, {})
-    manifests.restores(
-        judge, seen, served(lambda body: answers[body["metadata"]["name"]]), Objectives()
+def set_live_objects(monkeypatch, *objects):
+    monkeypatch.setattr(backup, "inventory", lambda _: (by_key(*objects), {}))
+
+
+EMPTY_CLUSTER = [manifest("Namespace", "default"), manifest("Node", "worker-1")]
+
+
+class TestContentOfABackup:
+    @pytest.mark.parametrize(
+        "obj",
+        [
+            # Names that resemble those of the system.
+            manifest("Secret", "system-credentials", "shop"),
+            manifest("Deployment", "system-monitor", "shop", api="apps/v1"),
+            manifest("RoleBinding", "system:shop", "shop", api=RBAC),
+            manifest("Namespace", "system-integration"),
+            manifest("Namespace", "kube-monitoring"),
+            manifest("ConfigMap", "rules", "kube-monitoring"),
+            # State that an operator cannot recreate.
+            manifest("PersistentVolumeClaim", "orders-1", "shop", owner="Cluster"),
+            manifest("Secret", "orders-superuser", "shop", owner="Cluster"),
+            # Addresses that a user maintains.
+            manifest("Endpoints", "old-database", "shop"),
+            manifest("EndpointSlice", "old-database", "shop", api=DISCOVERY),
+            # Custom resources with the kind or a field of a built-in one.
+            manifest("Node", "worker-1", "longhorn-system", api="longhorn.io/v1beta2"),
+            manifest("Event", "concert", "shop", api="example.com/v1"),
+            manifest("Teacher", "ada", "school", api="example.com/v1", subjects=["algebra"]),
+        ],
+        ids=kind_and_name,
     )
-    verdicts = {
-        finding.subject.rpartition("/")[2]: str(finding.verdict) for finding in judge.findings
-    }
-    del verdicts["time of the restore"]
-    assert verdicts == {
-        "forbidden": "failed",
-        "there": "passed",
-        **dict.fromkeys(["lost", "busy", "without"], "inconclusive"),
-    }
+    def test_a_user_object_that_resembles_a_generated_one_is_required(self, obj):
+        assert normalize.skipped(obj) == ""
+        assert completeness.compare(by_key(obj), {}).counts[Class.MISSING] == 1
+
+    @pytest.mark.parametrize(
+        "obj",
+        [
+            manifest("Node", "worker-1"),
+            manifest("Event", "started", "shop", api="events.k8s.io/v1"),
+            manifest("PriorityClass", "system-node-critical", api="scheduling.k8s.io/v1"),
+            manifest("ClusterRoleBinding", "system:node", api=RBAC),
+            manifest("PersistentVolumeClaim", "build-cache", "shop", owner="Pod"),
+            manifest("Pod", "orders-1", "shop", owner="Cluster"),
+            manifest("EndpointSlice", "orders-x7k2p", "shop", owner="Service", api=DISCOVERY),
+            manifest("Endpoints", "kubernetes", "default"),
+            manifest("EndpointSlice", "kubernetes", "default", api=DISCOVERY),
+        ],
+        ids=kind_and_name,
+    )
+    def test_an_object_that_the_cluster_recreates_is_skipped(self, obj):
+        assert normalize.skipped(obj)
+
+    def test_only_the_endpoints_of_a_service_with_a_selector_are_skipped(self, tmp_path):
+        items = [
+            manifest("Service", "orders", "shop", spec={"selector": {"app": "orders"}}),
+            manifest("Service", "old-database", "shop", spec={}),
+            manifest("Endpoints", "orders", "shop"),
+            manifest("Endpoints", "old-database", "shop"),
+            manifest("Endpoints", "orphan", "shop"),
+        ]
+        (tmp_path / "all.json").write_text(json.dumps({"kind": "List", "items": items}))
+
+        objects = backup.read(tmp_path).objects
+
+        assert [key.name for key in objects if key.kind == "Endpoints"] == [
+            "old-database",
+            "orphan",
+        ]
+
+    def test_an_empty_cluster_is_not_backed_up(self, tmp_path, monkeypatch):
+        """Restoring an empty backup would succeed, and prove nothing."""
+        monkeypatch.setattr(backup, "_server_time", lambda _: BACKUP_TIME)
+        set_live_objects(monkeypatch, *EMPTY_CLUSTER)
+
+        with pytest.raises(NotEvaluated, match="nothing to back up"):
+            backup.make(fake_cluster(), tmp_path / "backup")
+
+        assert not (tmp_path / "backup").exists()
 
 
-def test_a_pod_waits_for_its_namespace(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """It is forbidden as long as the controller manager has not made the namespace's ServiceAccount."""
-    ready = set[str]()
-    objects = {
-        Key.of(one): one for one in (named("Pod", "web", "shop"), named("Namespace", "shop"))
-    }
-    cluster = served(lambda body: said(403) if body["kind"] == "Pod" and not ready else None)
-    cluster.await_namespace = ready.add
-    monkeypatch.setattr(restore, "inventory", lambda _: ({}, {}))
-    done = restore.restore(Backup(tmp_path, objects), cluster)
-    assert (done.applied, done.refused, done.unanswered) == (2, {}, {})
+RBAC_DEFAULT = {"labels": {"kubernetes.io/bootstrapping": "rbac-defaults"}}
+NO_RBAC_UPDATE = {"annotations": {"rbac.authorization.kubernetes.io/autoupdate": "false"}}
+NO_APF_UPDATE = {"annotations": {"apf.kubernetes.io/autoupdate-spec": "false"}}
+MASTERS = {"kind": "Group", "name": "system:masters"}
 
 
 @pytest.mark.parametrize(
-    ("own", "anew", "verdict"),
+    ("obj", "customized", "default"),
     [
-        (["spec.selector: field is immutable"], [], Verdict.PASSED),
-        (
-            ["spec.selector: field is immutable", "spec.replicas: below 0"],
-            ["spec.replicas: below 0"],
-            Verdict.FAILED,
+        pytest.param(
+            manifest(
+                "FlowSchema",
+                "global-default",
+                api="flowcontrol.apiserver.k8s.io/v1",
+                metadata=NO_APF_UPDATE,
+            ),
+            {"spec": {"matchingPrecedence": 1}},
+            {"spec": {"matchingPrecedence": 9900}},
+            id="edited default FlowSchema",
         ),
-        (
-            ["spec.scope: field is immutable"],
-            ["metadata.name: is not PLURAL.GROUP"],
-            Verdict.INCONCLUSIVE,
+        pytest.param(
+            manifest("ClusterRoleBinding", "cluster-admin", api=RBAC, metadata=RBAC_DEFAULT),
+            {"subjects": [MASTERS, {"kind": "User", "name": "alice"}]},
+            {"subjects": [MASTERS]},
+            id="user in a default binding",
+        ),
+        pytest.param(
+            manifest("ClusterRole", "view", api=RBAC, metadata=RBAC_DEFAULT | NO_RBAC_UPDATE),
+            {"rules": [{"apiGroups": [""], "resources": ["pods", "secrets"], "verbs": ["get"]}]},
+            {"rules": [{"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]}]},
+            id="edited default role",
+        ),
+        pytest.param(
+            manifest("Namespace", "orders", "shop", api="servicebus.azure.com/v1"),
+            {"spec": {"sku": "Premium"}},
+            {},
+            id="custom resource of the kind Namespace",
+        ),
+        pytest.param(
+            manifest("ServiceAccount", "builder", "shop"),
+            {"secrets": [{"name": "registry"}, {"name": "builder-token-x7k2p"}]},
+            {"secrets": [{"name": "builder-token-9fq4z"}]},
+            id="Secret of a ServiceAccount",
         ),
     ],
 )
-def test_what_cannot_be_changed_is_no_mistake_of_the_backup(
-    own: list[str], anew: list[str], verdict: Verdict, tmp_path: Path
-) -> None:
-    """A Deployment that was made anew with another selector: the backup's is taken where none is there. What is wrong
-    with the object itself is so under each name; and where a new one is refused for its name, nothing is known."""
-    held = {Key.of(one): one for one in [named("Deployment", "web", "n", api="apps/v1")]}
+def test_the_comparison_detects_a_lost_customization(obj, customized, default):
+    original = by_key(obj | customized)
 
-    def answer(body: dict[str, Any]) -> ApiError | None:
-        causes = own if body["metadata"]["name"] == "web" else anew
-        return said(422, *causes) if causes else None
+    kept = completeness.compare(original, original)
+    lost = completeness.compare(original, by_key(obj | default))
 
-    for live, wanted in ((held, verdict), ({}, Verdict.FAILED)):
-        judge = Judge()
-        manifests.accepted(
-            judge,
-            served(answer),
-            manifests.BackupInspection(tmp_path, Backup(tmp_path, held), [], live, {}),
+    assert kept.classes[Key.of(obj)][0] is Class.EQUAL
+    assert lost.classes[Key.of(obj)][0] is Class.DIFFERENT
+
+
+def job(**spec):
+    selector = {"matchLabels": {"controller-uid": "u"}}
+    template = {"metadata": {"labels": {"controller-uid": "u"}}}
+    spec = {"selector": selector, "template": template, **spec}
+    return manifest("Job", "import", "shop", api="batch/v1", spec=spec)
+
+
+def config_map(value):
+    return manifest("ConfigMap", "settings", "shop", data={"key": value})
+
+
+class TestRestore:
+    @pytest.fixture(autouse=True)
+    def empty_target(self, monkeypatch):
+        monkeypatch.setattr(restore, "inventory", lambda _: ({}, {}))
+
+    def test_a_job_keeps_a_manual_selector(self):
+        assert restore.clean(job(manualSelector=True))["spec"] == job(manualSelector=True)["spec"]
+
+    def test_a_job_loses_a_generated_selector(self):
+        assert restore.clean(job())["spec"] == {"template": {"metadata": {"labels": {}}}}
+
+    def test_definitions_come_first_and_admission_control_last(self):
+        """In a new cluster, a webhook has no backend yet, and would reject the other objects."""
+        objects = by_key(
+            manifest("ValidatingWebhookConfiguration", "widgets", api=ADMISSION),
+            manifest("ValidatingAdmissionPolicy", "widgets", api=ADMISSION),
+            manifest("APIService", "v1.widgets.example.com", api="apiregistration.k8s.io/v1"),
+            manifest("Deployment", "web", "shop", api="apps/v1"),
+            manifest("Ingress", "web", "shop", api="networking.k8s.io/v1"),
+            manifest("Namespace", "shop"),
+            manifest("CustomResourceDefinition", "widgets", api="apiextensions.k8s.io/v1"),
         )
-        assert judge.conclude()[0] is wanted, judge.findings
 
+        kinds = [key.kind for key, _ in restore.in_order(objects)]
 
-@pytest.mark.parametrize(("there", "code"), [("v", 0), ("w", 1), (None, 1)])
-def test_the_command_ends_with_1_when_something_did_not_come_back(
-    there: str | None, code: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Equal is well; different and missing are not, though the server took each object."""
-    note = {**named("ConfigMap", "note", "n"), "data": {"k": "v"}}
-    (tmp_path / "a.json").write_text(json.dumps(note))
-    live = {Key.of(note): {**note, "data": {"k": there}}} if there else {}
-    monkeypatch.setattr(command, "_opened", lambda *_: nullcontext(served(lambda _: None)))
-    monkeypatch.setattr(command, "_add_namespaces", lambda *_: [])  # theirs is there
-    monkeypatch.setattr(restore, "inventory", lambda _: ({}, {}))
-    monkeypatch.setattr(backup, "inventory", lambda _: (live, {}))
-    done = CliRunner().invoke(
-        app, ["restore", "manifests", str(tmp_path), "--into", "east", "--json"]
+        assert kinds == [
+            "CustomResourceDefinition",
+            "Namespace",
+            "Deployment",
+            "Ingress",
+            "APIService",
+            "ValidatingAdmissionPolicy",
+            "ValidatingWebhookConfiguration",
+        ]
+
+    def test_a_backup_with_only_skipped_objects_is_rejected(self, tmp_path):
+        with pytest.raises(UsageError, match="contains no restorable objects"):
+            restore.restore(Backup(tmp_path, by_key(*EMPTY_CLUSTER)), fake_cluster())
+
+    def test_only_a_definite_rejection_fails_an_object(self, tmp_path, monkeypatch):
+        timeout = TransportError("timeout", method="PATCH", path="/", cause="30 s")
+        errors = {
+            "forbidden": api_error(403),
+            "timed-out": timeout,
+            "unavailable": api_error(503),
+            "timed-out-but-stored": timeout,
+            "without-namespace": api_error(404),
+        }
+        secrets = {name: manifest("Secret", name, "shop") for name in errors}
+        cluster = fake_cluster(lambda obj: errors[obj["metadata"]["name"]])
+        set_live_objects(monkeypatch, secrets["timed-out-but-stored"])
+        monkeypatch.setattr(restore, "_RETRY_TIMEOUT", 0.01)
+        judge = Judge()
+
+        manifests.restores(judge, inspection_of(tmp_path, secrets.values()), cluster, Objectives())
+
+        verdicts = verdicts_by_name(judge)
+        del verdicts["time of the restore"]
+        assert verdicts == {
+            "forbidden": Verdict.FAILED,
+            "timed-out": Verdict.INCONCLUSIVE,
+            "unavailable": Verdict.INCONCLUSIVE,
+            "timed-out-but-stored": Verdict.PASSED,
+            "without-namespace": Verdict.INCONCLUSIVE,
+        }
+
+    def test_a_pod_waits_for_the_service_account_of_its_namespace(self, tmp_path):
+        ready_namespaces = set()
+
+        def forbid_early_pods(obj):
+            if obj["kind"] == "Pod" and "shop" not in ready_namespaces:
+                return api_error(403)
+            return None
+
+        cluster = fake_cluster(forbid_early_pods)
+        cluster.await_namespace = ready_namespaces.add
+        objects = by_key(manifest("Pod", "web", "shop"), manifest("Namespace", "shop"))
+
+        result = restore.restore(Backup(tmp_path, objects), cluster)
+
+        assert result.applied == 2
+        assert result.refused == {}
+        assert result.unanswered == {}
+
+    @pytest.mark.parametrize(
+        ("live", "exit_code"),
+        [([config_map("saved")], 0), ([config_map("changed")], 1), ([], 1)],
+        ids=["equal", "different", "missing"],
     )
-    assert done.exit_code == code, done.output
-    assert json.loads(done.stdout)["applied"] == 1
-
-
-def test_a_backup_that_was_made_for_the_checks_says_nothing_of_yours(tmp_path: Path) -> None:
-    """A cluster without a backup is not told that one is there, young and complete."""
-    seen = manifests.BackupInspection(tmp_path, Backup(tmp_path, {}), [], {}, {}, named=False)
-    nobody: Any = None
-    for act in (
-        lambda: manifests.readable(Judge(), seen, ManifestsPlan()),
-        lambda: manifests.complete(Judge(), seen),
-        lambda: manifests.current(Judge(), nobody, seen, ManifestsPlan()),
-        lambda: etcd.current(Judge(), nobody, nobody, EtcdPlan()),
+    def test_the_command_fails_unless_the_result_equals_the_backup(
+        self, tmp_path, monkeypatch, live, exit_code
     ):
-        with pytest.raises(NotEvaluated, match="no restore plan names"):
-            act()
+        (tmp_path / "a.json").write_text(json.dumps(config_map("saved")))
+        monkeypatch.setattr(command, "_opened", lambda *_: nullcontext(fake_cluster()))
+        monkeypatch.setattr(command, "_add_namespaces", lambda *_: [])
+        set_live_objects(monkeypatch, *live)
 
-
-BEGAN = "2026-12-17T02:00:00+00:00"
-
-
-def dated(name: str, made: str, edited: str = "", kind: str = "ConfigMap") -> dict[str, Any]:
-    """A live object that was ``made`` and last ``edited`` then, with a value."""
-    entries = [{"manager": "kubectl", "time": time} for time in (made, edited) if time]
-    meta = {"name": name, "namespace": "n", "creationTimestamp": made, "managedFields": entries}
-    return {"apiVersion": "v1", "kind": kind, "metadata": meta, "data": {"k": edited}}
-
-
-def test_an_old_object_must_be_in_the_backup_whenever_it_was_edited(tmp_path: Path) -> None:
-    """Its presence is judged by when it was made, and only its content by its last change; what is younger than the
-    backup cannot be in it, nor can the default ServiceAccount while it was unchanged."""
-    old, new, edited = "2026-01-01T00:00:00Z", "2026-12-17T08:00:00Z", "2026-12-17T09:00:00Z"
-    live = [dated("missing", old, edited), dated("edited", old, edited), dated("made", new)]
-    live.append(dated("default", old, edited, "ServiceAccount"))
-    before = dated("edited", old)
-    held = Backup(tmp_path, {Key.of(before): before}, about={"started": BEGAN})
-    judge = Judge()
-    manifests.complete(
-        judge,
-        manifests.BackupInspection(tmp_path, held, [], {Key.of(one): one for one in live}, {}),
-    )
-    found = {finding.subject.rpartition("/")[2]: finding for finding in judge.findings}
-    assert {name: str(f.verdict) for name, f in found.items()} == {
-        "missing": "failed",
-        **dict.fromkeys(["edited", "made", "default"], "not evaluated"),
-    }
-    assert found["missing"].code == "missing-object"
-
-
-@pytest.mark.parametrize(
-    ("said", "ours", "verdict"),
-    [
-        ("u", "u", Verdict.PASSED),
-        ("v", "u", Verdict.FAILED),
-        ("u", "", Verdict.INCONCLUSIVE),
-        ("", "", Verdict.INCONCLUSIVE),
-    ],
-)
-def test_whose_backup_it_is(
-    said: str, ours: str, verdict: Verdict, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Where the cluster did not tell its uid, now or then, the backup is neither its own nor another one's."""
-    made = normalize.seconds_of(BEGAN)
-    monkeypatch.setattr(manifests.control_plane, "clock", lambda _: Interval(made, made + 1))
-    about = {"cluster": {"uid": said}, "started": BEGAN, "completed": BEGAN}
-    cluster, judge = cast(Any, SimpleNamespace(capabilities=Capabilities(uid=ours))), Judge()
-    manifests.current(
-        judge,
-        cluster,
-        manifests.BackupInspection(tmp_path, Backup(tmp_path, {}, about=about), [], {}, {}),
-        ManifestsPlan(),
-    )
-    assert judge.conclude()[0] is verdict
-
-
-def test_a_kind_that_came_after_the_backup_is_not_missing(tmp_path: Path) -> None:
-    """One of which there was an object before must be in it."""
-    note, old, new = named("Secret", "note", "n"), "2026-01-01T00:00:00Z", "2026-12-17T08:00:00Z"
-    held = Backup(tmp_path, {Key.of(note): note}, about={"started": BEGAN})
-    for made, verdict in ((new, Verdict.PASSED), (old, Verdict.FAILED)):
-        live = [note, dated("a", made, kind="Deed")]
-        judge = Judge()
-        manifests.readable(
-            judge,
-            manifests.BackupInspection(tmp_path, held, [], {Key.of(o): o for o in live}, {}),
-            ManifestsPlan(),
+        result = CliRunner().invoke(
+            app, ["restore", "manifests", str(tmp_path), "--into", "east", "--json"]
         )
+
+        assert result.exit_code == exit_code, result.output
+        assert json.loads(result.stdout)["applied"] == 1
+
+
+IMMUTABLE_SELECTOR = {"field": "spec.selector", "message": "field is immutable"}
+IMMUTABLE_SCOPE = {"field": "spec.scope", "message": "field is immutable"}
+INVALID_REPLICAS = {"field": "spec.replicas", "message": "below 0"}
+INVALID_NAME = {"field": "metadata.name", "message": "is not PLURAL.GROUP"}
+
+
+class TestDryRun:
+    """If the update of a live object is rejected, the check tries the object under a new name."""
+
+    def verdict(self, folder, causes, causes_if_renamed, *, exists):
+        def reject(obj):
+            reported = causes if obj["metadata"]["name"] == "web" else causes_if_renamed
+            return api_error(422, *reported) if reported else None
+
+        saved = [manifest("Deployment", "web", "shop", api="apps/v1")]
+        inspection = inspection_of(folder, saved, live=saved if exists else [])
+        judge = Judge()
+        manifests.accepted(judge, fake_cluster(reject), inspection)
+        return judge.conclude()[0]
+
+    @pytest.mark.parametrize(
+        ("exists", "expected"), [(True, Verdict.PASSED), (False, Verdict.FAILED)]
+    )
+    def test_an_immutable_field_passes_only_if_the_object_exists(self, tmp_path, exists, expected):
+        assert self.verdict(tmp_path, [IMMUTABLE_SELECTOR], [], exists=exists) is expected
+
+    @pytest.mark.parametrize("exists", [True, False])
+    def test_an_object_that_is_invalid_under_any_name_fails(self, tmp_path, exists):
+        causes = [IMMUTABLE_SELECTOR, INVALID_REPLICAS]
+
+        assert self.verdict(tmp_path, causes, [INVALID_REPLICAS], exists=exists) is Verdict.FAILED
+
+    @pytest.mark.parametrize(
+        ("exists", "expected"), [(True, Verdict.INCONCLUSIVE), (False, Verdict.FAILED)]
+    )
+    def test_a_rejected_object_that_cannot_be_renamed_never_passes(
+        self, tmp_path, exists, expected
+    ):
+        assert self.verdict(tmp_path, [IMMUTABLE_SCOPE], [INVALID_NAME], exists=exists) is expected
+
+
+def live_object(name, *, created, edited="", kind="ConfigMap"):
+    managed_fields = [{"manager": "kubectl", "time": time} for time in (created, edited) if time]
+    metadata = {"creationTimestamp": created, "managedFields": managed_fields}
+    return manifest(kind, name, "shop", metadata=metadata, data={"edited": edited})
+
+
+class TestChecksOfABackup:
+    @pytest.mark.parametrize(
+        "run_check",
+        [
+            lambda inspection: manifests.readable(Judge(), inspection, ManifestsPlan()),
+            lambda inspection: manifests.complete(Judge(), inspection),
+            lambda inspection: manifests.current(Judge(), None, inspection, ManifestsPlan()),
+            lambda _: etcd.current(Judge(), None, None, EtcdPlan()),
+        ],
+        ids=["readable", "complete", "recent", "recent etcd snapshot"],
+    )
+    def test_a_backup_that_the_run_took_itself_is_not_evaluated(self, tmp_path, run_check):
+        inspection = manifests.BackupInspection(
+            tmp_path, Backup(tmp_path, {}), [], {}, {}, named=False
+        )
+
+        with pytest.raises(NotEvaluated, match="no restore plan names"):
+            run_check(inspection)
+
+    def test_an_older_object_is_required_even_if_it_was_edited_later(self, tmp_path):
+        saved = [live_object("edited", created=BEFORE_BACKUP)]
+        live = [
+            live_object("missing", created=BEFORE_BACKUP, edited=AFTER_BACKUP),
+            live_object("edited", created=BEFORE_BACKUP, edited=AFTER_BACKUP),
+            live_object("new", created=AFTER_BACKUP),
+            # A backup skips the default ServiceAccount until it is edited.
+            live_object(
+                "default", created=BEFORE_BACKUP, edited=AFTER_BACKUP, kind="ServiceAccount"
+            ),
+        ]
+        judge = Judge()
+
+        manifests.complete(judge, inspection_of(tmp_path, saved, live, started=BACKUP_TIME))
+
+        assert detection.codes(judge) == ["missing-object"]
+        assert verdicts_by_name(judge) == {
+            "missing": Verdict.FAILED,
+            "edited": Verdict.NOT_EVALUATED,
+            "new": Verdict.NOT_EVALUATED,
+            "default": Verdict.NOT_EVALUATED,
+        }
+
+    @pytest.mark.parametrize(
+        ("created", "verdict"),
+        [(AFTER_BACKUP, Verdict.PASSED), (BEFORE_BACKUP, Verdict.FAILED)],
+        ids=["after the backup", "before the backup"],
+    )
+    def test_a_kind_is_required_only_if_it_had_an_object(self, tmp_path, created, verdict):
+        saved = [manifest("Secret", "token", "shop")]
+        live = [*saved, live_object("a", created=created, kind="Widget")]
+        inspection = inspection_of(tmp_path, saved, live, started=BACKUP_TIME)
+        judge = Judge()
+
+        manifests.readable(judge, inspection, ManifestsPlan())
+
+        assert judge.conclude()[0] is verdict
+
+    @pytest.mark.parametrize(
+        ("backup_uid", "cluster_uid", "verdict"),
+        [
+            pytest.param("u", "u", Verdict.PASSED, id="same cluster"),
+            pytest.param("v", "u", Verdict.FAILED, id="another cluster"),
+            pytest.param("u", "", Verdict.INCONCLUSIVE, id="cluster unknown"),
+            pytest.param("", "", Verdict.INCONCLUSIVE, id="both unknown"),
+        ],
+    )
+    def test_the_backup_must_be_of_this_cluster(
+        self, tmp_path, monkeypatch, backup_uid, cluster_uid, verdict
+    ):
+        now = datetime.fromisoformat(BACKUP_TIME).timestamp()
+        monkeypatch.setattr(manifests.control_plane, "clock", lambda _: Interval(now, now + 1))
+        inspection = inspection_of(
+            tmp_path, cluster={"uid": backup_uid}, started=BACKUP_TIME, completed=BACKUP_TIME
+        )
+        cluster = SimpleNamespace(capabilities=Capabilities(uid=cluster_uid))
+        judge = Judge()
+
+        manifests.current(judge, cluster, inspection, ManifestsPlan())
+
         assert judge.conclude()[0] is verdict

@@ -1,9 +1,10 @@
-"""The files of business continuity are read as teams keep them."""
+"""Reading impact analyses, drill schedules and lists of improvements in the forms that teams use."""
 
 from __future__ import annotations
 
 import json
 from pathlib import Path
+from textwrap import indent
 
 import pytest
 import yaml
@@ -19,171 +20,259 @@ from pytest_k8sha.suites.restore import bia as restore_bia
 
 EXAMPLES = Path(__file__).parents[4] / "fixtures" / "continuity"
 
-SERVICE = "name: 商店, criticality: high, rto: 1h, rpo: 5m"
+CONFIGMAP_LIST = """\
+apiVersion: v1
+kind: List
+items:
+- apiVersion: v1
+  kind: ConfigMap
+  data:
+    run.sh: 'a: b: {'
+"""
+CONFIGMAP_WITH_MISTAKES = """\
+kind: ConfigMap
+data:
+  bia.yaml: |
+    # 影响分析
+    business_services:
+    - name: 商店
+      RTO: 1h
+      rpo: soon
+      criticality: high
+"""
 
 
-def problems(path: Path, text: str) -> list[tuple[int, str, str]]:
-    """The mistakes of a file with this text."""
-    path.write_text(text)
-    with pytest.raises(FileProblems) as error:
+def analysis_text(section="services", **fields):
+    """Returns an impact analysis with one service, on one line."""
+    service = {"name": "商店", "criticality": "high", "rto": "1h", "rpo": "5m", **fields}
+    return f"{section}: [{json.dumps(service, ensure_ascii=False)}]\n"
+
+
+@pytest.fixture
+def path(tmp_path):
+    return tmp_path / "bia.yaml"
+
+
+def problems_in(path):
+    with pytest.raises(FileProblems) as caught:
         files.load([path])
-    return [(problem.line, problem.field, problem.message) for problem in error.value.problems]
+    return caught.value.problems
 
 
-def test_a_folder_is_read_by_what_its_files_hold() -> None:
-    """The impact analysis in a ConfigMap and the plain files beside it, with the values that stand there."""
-    opened = files.load([EXAMPLES])
-    (analysis,), (calendar,), (tracking,) = (
-        opened.impact_analyses,
-        opened.schedules,
-        opened.trackings,
-    )
-    shop = analysis.content.services[0]
-    assert (shop.name, shop.rto, shop.rpo, shop.priority) == ("网上商店", 1800, 300, 2)
-    assert shop.impact == {"financial": "high", "reputation": "high"}
-    assert [scenario.estimated_rto for scenario in analysis.content.scenarios] == [120, 600]
-    assert [str(drill.date) for _, drill in calendar.content.drills()] == [
-        "2026-02-10",
-        "2026-09-08",
-    ]
-    assert [improvement.status for improvement in tracking.content.improvements] == [
-        "completed",
-        "planned",
-    ]
+@pytest.fixture(scope="module")
+def examples():
+    return files.load([EXAMPLES])
 
 
-def test_the_examples_are_as_their_schemas_say() -> None:
-    """An editor that knows `k8sha schema` accepts each spelling of a key, and misses one that must be there."""
-    wrapped = yaml.safe_load((EXAMPLES / "bia.yaml").read_text())["data"]["bia.yaml"]
-    for kind, text in (
-        ("bia", wrapped),
-        ("schedule", (EXAMPLES / "schedule.yaml").read_text()),
-        ("improvements", (EXAMPLES / "improvements.yaml").read_text()),
-    ):
-        data = json.loads(json.dumps(yaml.safe_load(text), default=str))  # dates are texts in JSON
-        Draft202012Validator(schema.of(kind)).validate(data)
+def example_as_json(kind):
+    document = yaml.safe_load((EXAMPLES / f"{kind}.yaml").read_text())
+    if document.get("kind") == "ConfigMap":
+        document = yaml.safe_load(document["data"][f"{kind}.yaml"])
+    return json.loads(json.dumps(document, default=str))  # JSON has no dates
+
+
+class TestBundledExamples:
+    def test_a_service_has_its_objectives_in_seconds(self, examples):
+        (analysis,) = examples.impact_analyses
+        shop = analysis.content.services[0]
+
+        assert shop.name == "网上商店"
+        assert shop.rto == 1800
+        assert shop.rpo == 300
+
+    def test_a_service_has_its_priority_and_impact(self, examples):
+        (analysis,) = examples.impact_analyses
+        shop = analysis.content.services[0]
+
+        assert shop.priority == 2
+        assert shop.impact == {"financial": "high", "reputation": "high"}
+
+    def test_scenarios_have_their_estimated_rto(self, examples):
+        (analysis,) = examples.impact_analyses
+
+        assert [scenario.estimated_rto for scenario in analysis.content.scenarios] == [120, 600]
+
+    def test_drills_have_their_dates(self, examples):
+        (schedule,) = examples.schedules
+
+        dates = [str(drill.date) for _, drill in schedule.content.drills()]
+
+        assert dates == ["2026-02-10", "2026-09-08"]
+
+    def test_improvements_have_their_status(self, examples):
+        (tracking,) = examples.trackings
+
+        assert [item.status for item in tracking.content.improvements] == ["completed", "planned"]
+
+
+@pytest.mark.parametrize("kind", ["bia", "schedule", "improvements"])
+class TestSchema:
+    def test_accepts_the_example(self, kind):
+        validator = Draft202012Validator(schema.of(kind))
+
+        assert list(validator.iter_errors(example_as_json(kind))) == []
+
+    def test_rejects_an_empty_document(self, kind):
         assert not Draft202012Validator(schema.of(kind)).is_valid({})
 
 
-@pytest.mark.parametrize("style", ["|", '"', "'", ">"])
-def test_a_configmap_may_quote_the_file(style: str, tmp_path: Path) -> None:
-    """As `kubectl get` prints it, alone or in a list, beside values that are no YAML."""
-    text = f"services:\n- {{{SERVICE}}}\n"
-    dumped = yaml.dump({"a": text}, default_style=style, allow_unicode=True).partition(": ")[2]
-    path = tmp_path / "list.yaml"
-    path.write_text(
-        "apiVersion: v1\nkind: List\nitems:\n- apiVersion: v1\n  kind: ConfigMap\n  data:\n    run.sh: 'a: b: {'\n"
-        f"    bia.yaml: {dumped.replace(chr(10), chr(10) + '      ')}\n"
-    )
-    assert bia.load(path).services[0].name == "商店"
+class TestAcceptedInput:
+    @pytest.mark.parametrize("style", ["|", '"', "'", ">"])
+    def test_a_configmap_may_embed_the_file_in_any_scalar_style(self, path, style):
+        text = "services:\n- {name: 商店, criticality: high, rto: 1h, rpo: 5m}\n"
+        entry = yaml.dump({"bia.yaml": text}, default_style=style, allow_unicode=True)
+        path.write_text(CONFIGMAP_LIST + indent(entry, "    "))
+
+        assert bia.load(path).services[0].name == "商店"
+
+    @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+    def test_windows_files_with_full_width_letters_are_read(self, path, encoding):
+        text = "---\nbusiness_services:\n- name: 商店\n  criticality: \uff28igh\n  rto: 1h\n  rpo: '0'\n"
+        path.write_text(text, encoding=encoding, newline="\r\n")
+
+        (service,) = bia.load(path).services
+
+        assert service.criticality == "high"
+        assert service.rto == 3600
+        assert service.rpo == 0
+
+    def test_custom_keys_are_ignored(self, path):
+        path.write_text(analysis_text(on_call="王伟", wiki=None))
+
+        assert bia.load(path).services[0].name == "商店"
+
+    def test_a_number_under_services_means_seconds(self, path):
+        path.write_text(analysis_text(rto=30, rpo=0))
+
+        assert bia.load(path).services[0].rto == 30
+
+    def test_a_business_service_may_have_an_undeclared_dependency(self, path):
+        path.write_text(analysis_text("business_services", dependencies=["LDAP"]))
+
+        assert bia.load(path).dependency("LDAP") is None
+
+    def test_a_service_may_depend_on_a_critical_resource(self, path):
+        path.write_text(
+            analysis_text(dependencies=["LDAP"]) + "critical_resources: [{name: LDAP}]\n"
+        )
+
+        assert isinstance(bia.load(path).dependency("LDAP"), bia.Resource)
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-def test_files_of_windows_are_read(encoding: str, tmp_path: Path) -> None:
-    """With its line ends and byte-order marks, and the wide letters of an input method."""
-    path = tmp_path / "bia.yaml"
-    text = "---\r\nbusiness_services:\r\n- name: 商店\r\n  criticality: \uff28igh\r\n  rto: 1h\r\n  rpo: '0'\r\n"
-    path.write_bytes(text.encode(encoding))
-    (service,) = bia.load(path).services
-    assert (service.criticality, service.rto, service.rpo) == ("high", 3600, 0)
+class TestRejectedInput:
+    def test_each_mistake_in_a_configmap_has_its_line_in_the_outer_file(self, path):
+        path.write_text(CONFIGMAP_WITH_MISTAKES)
+
+        problems = problems_in(path)
+
+        assert [(problem.line, problem.field, problem.message) for problem in problems] == [
+            (7, "business_services.0.RTO", "is not known; did you mean 'rto'?"),
+            (6, "business_services.0.rto", "Field required"),
+            (
+                8,
+                "business_services.0.rpo",
+                "'soon' is not a duration; write it as 30s, 15m, 1h30m or 30d",
+            ),
+        ]
+
+    def test_a_date_must_begin_with_the_year(self, path):
+        path.write_text(
+            "annual_drills:\n- quarter: 1\n  drills:\n  - name: a\n    date: 01/02/2026\n"
+        )
+
+        (problem,) = problems_in(path)
+
+        assert problem.line == 5
+        assert problem.field == "annual_drills.0.drills.0.date"
+        assert "'01/02/2026' is not a date that begins with the year" in problem.message
+
+    def test_a_key_and_its_alias_are_mutually_exclusive(self, path):
+        path.write_text(analysis_text(priority=1, recovery_priority=2))
+
+        (problem,) = problems_in(path)
+
+        assert problem.field == "services.0.recovery_priority"
+        assert "means the same as 'priority'" in problem.message
+
+    def test_a_nonzero_objective_of_a_business_service_needs_a_unit(self, path):
+        path.write_text(analysis_text("business_services", rto=30, rpo=0))
+
+        (problem,) = problems_in(path)
+
+        assert problem.line == 1
+        assert problem.field == "business_services.0.rto"
+        assert problem.message == "30 has no unit; write it as 30s, 30m or 30h"
+
+    def test_a_dependency_under_services_must_be_declared(self, path):
+        path.write_text(analysis_text(dependencies=["LDAP"]))
+
+        with pytest.raises(
+            FileProblems, match="there is no service 'LDAP', and no critical resource"
+        ):
+            bia.load(path)
 
 
-def test_mistakes_have_the_line_of_the_file(tmp_path: Path) -> None:
-    """All of them, inside a ConfigMap as well: a misspelt key beside a missing one, and a date with two readings."""
-    assert problems(
-        tmp_path / "a.yaml",
-        "kind: ConfigMap\ndata:\n  bia.yaml: |\n    # 影响分析\n    business_services:\n    - name: 商店\n"
-        "      RTO: 1h\n      rpo: soon\n      criticality: high\n",
-    ) == [
-        (7, "business_services.0.RTO", "is not known; did you mean 'rto'?"),
-        (6, "business_services.0.rto", "Field required"),
-        (
-            8,
-            "business_services.0.rpo",
-            "'soon' is not a duration; write it as 30s, 15m, 1h30m or 30d",
-        ),
-    ]
-    ((line, field, message),) = problems(
-        tmp_path / "b.yaml",
-        "annual_drills:\n- quarter: 1\n  drills:\n  - name: a\n    date: 01/02/2026\n",
-    )
-    assert (line, field) == (5, "annual_drills.0.drills.0.date")
-    assert "'01/02/2026' is not a date that begins with the year" in message
+class TestFolderWithUnrelatedFiles:
+    @pytest.fixture
+    def folder(self, tmp_path):
+        (tmp_path / "deployment.yaml").write_text("kind: Deployment\nspec: {}\n")
+        (tmp_path / "compose.yaml").write_text("services: {web: {image: a}}\n")
+        (tmp_path / "template.yaml").write_text("{{ if .Values.a }}\nkind: Pod\n{{ end }}\n")
+        return tmp_path
 
+    def test_unrelated_files_are_skipped(self, folder):
+        (folder / "bia.yaml").write_text(analysis_text())
 
-def test_keys_of_other_readers_are_left_alone(tmp_path: Path) -> None:
-    """A team's own keys are no mistake; a key that is given in both spellings is one."""
-    path = tmp_path / "bia.yaml"
-    path.write_text(f"services:\n- {{{SERVICE}, on_call: 王伟, wiki: null}}\n")
-    assert bia.load(path).services[0].name == "商店"
-    ((_, field, message),) = problems(
-        path, f"services:\n- {{{SERVICE}, priority: 1, recovery_priority: 2}}\n"
-    )
-    assert field == "services.0.recovery_priority"
-    assert "means the same as 'priority'" in message
+        assert files.load([folder]).counts == {"service": 1, "drill": 0, "improvement": 0}
 
-
-def test_a_folder_may_have_other_files(tmp_path: Path) -> None:
-    """Manifests, Compose files and templates are passed over. A broken file of business continuity is a mistake, and so
-    is a path without any such file."""
-    (tmp_path / "deployment.yaml").write_text("kind: Deployment\nspec: {}\n")
-    (tmp_path / "compose.yaml").write_text("services: {web: {image: a}}\n")
-    (tmp_path / "template.yaml").write_text("{{ if .Values.a }}\nkind: Pod\n{{ end }}\n")
-    for path in (tmp_path, tmp_path / "deployment.yaml"):
+    @pytest.mark.parametrize("name", [".", "deployment.yaml"], ids=["folder", "file"])
+    def test_a_path_with_only_unrelated_content_is_an_error(self, folder, name):
         with pytest.raises(FileProblems, match="has none of the keys services, business_services"):
-            files.load([path])
-    (tmp_path / "bia.yaml").write_text(f"services:\n- {{{SERVICE}}}\n")
-    assert files.load([tmp_path]).counts == {"service": 1, "drill": 0, "improvement": 0}
-    (tmp_path / "schedule.yaml").write_text("annual_drills:\n\t- quarter: Q1\n")
-    with pytest.raises(FileProblems, match=r"schedule\.yaml:2: is not YAML"):
-        files.load([tmp_path])
+            files.load([folder / name])
+
+    def test_a_malformed_schedule_is_not_skipped(self, folder):
+        (folder / "bia.yaml").write_text(analysis_text())
+        (folder / "schedule.yaml").write_text("annual_drills:\n\t- quarter: Q1\n")
+
+        with pytest.raises(FileProblems, match=r"schedule\.yaml:2: is not YAML"):
+            files.load([folder])
 
 
-def test_an_objective_of_a_business_service_has_a_unit(tmp_path: Path) -> None:
-    """30 may be minutes. In `services` a number is seconds, as it was before the other form was read."""
-    path = tmp_path / "bia.yaml"
-    text = "services: [{name: a, criticality: low, rto: 30, rpo: 0}]\n"
-    path.write_text(text)
-    assert bia.load(path).services[0].rto == 30
-    assert problems(path, f"business_{text}") == [
-        (1, "business_services.0.rto", "30 has no unit; write it as 30s, 30m or 30h")
-    ]
+def subjects(judge, verdict):
+    return [finding.subject for finding in judge.findings if finding.verdict is verdict]
 
 
-def test_only_business_services_depend_on_things_outside(tmp_path: Path) -> None:
-    """In `services` an unknown name is a mistake, unless it is a critical resource."""
-    path = tmp_path / "bia.yaml"
-    text = f"- {{{SERVICE}, dependencies: [LDAP]}}\n"
-    path.write_text(f"business_services:\n{text}")
-    assert bia.load(path).dependency("LDAP") is None
-    path.write_text(f"services:\n{text}critical_resources: [{{name: LDAP}}]\n")
-    assert isinstance(bia.load(path).dependency("LDAP"), bia.Resource)
-    path.write_text(f"services:\n{text}")
-    with pytest.raises(FileProblems, match="there is no service 'LDAP', and no critical resource"):
-        bia.load(path)
+class TestRestoreSuite:
+    def test_a_restore_plan_takes_its_objectives_from_the_analysis(self, tmp_path):
+        path = tmp_path / "plan.yaml"
+        path.write_text(f"bia: {EXAMPLES / 'bia.yaml'}\nobjectives: {{service: 网上商店}}\n")
 
+        assert plan.load(path).objectives.rto == 1800
 
-def test_the_restore_suite_judges_such_a_file(tmp_path: Path) -> None:
-    """A restore plan takes its objectives from it. A dependency without objectives is not evaluated. A scenario that
-    outlasts an RTO fails."""
-    path = tmp_path / "plan.yaml"
-    path.write_text(f"bia: {EXAMPLES / 'bia.yaml'}\nobjectives: {{service: 网上商店}}\n")
-    assert plan.load(path).objectives.rto == 1800
-    example, judge = bia.load(EXAMPLES / "bia.yaml"), Judge()
-    restore_bia.fitting(judge, example)
-    assert judge.conclude()[0] is Verdict.PASSED
-    skipped = [
-        finding.subject for finding in judge.findings if finding.verdict is Verdict.NOT_EVALUATED
-    ]
-    assert skipped == [
-        f"网上商店 depends on 短信平台: {objective}" for objective in ("RTO", "RPO")
-    ] + ["月度报表 depends on 备份存储: RPO"]
-    judge = Judge()
-    restore_bia.feasible(judge, example)
-    assert judge.conclude()[0] is Verdict.PASSED
-    (document,) = documents.read(EXAMPLES / "bia.yaml")
-    document.data["recovery_strategies"][1]["estimated_rto"] = "20m"
-    judge = Judge()
-    restore_bia.feasible(judge, bia.of(document))
-    failed = [finding.subject for finding in judge.findings if finding.verdict is Verdict.FAILED]
-    assert failed == ["订单数据库: 区域故障"]
+    @pytest.mark.parametrize("rule", [restore_bia.fitting, restore_bia.feasible])
+    def test_the_example_passes(self, rule):
+        judge = Judge()
+
+        rule(judge, bia.load(EXAMPLES / "bia.yaml"))
+
+        assert judge.conclude()[0] is Verdict.PASSED
+
+    def test_a_dependency_without_objectives_is_not_evaluated(self):
+        judge = Judge()
+
+        restore_bia.fitting(judge, bia.load(EXAMPLES / "bia.yaml"))
+
+        assert subjects(judge, Verdict.NOT_EVALUATED) == [
+            "网上商店 depends on 短信平台: RTO",
+            "网上商店 depends on 短信平台: RPO",
+            "月度报表 depends on 备份存储: RPO",
+        ]
+
+    def test_a_scenario_that_exceeds_an_rto_fails(self):
+        (document,) = documents.read(EXAMPLES / "bia.yaml")
+        document.data["recovery_strategies"][1]["estimated_rto"] = "20m"
+        judge = Judge()
+
+        restore_bia.feasible(judge, bia.of(document))
+
+        assert subjects(judge, Verdict.FAILED) == ["订单数据库: 区域故障"]
