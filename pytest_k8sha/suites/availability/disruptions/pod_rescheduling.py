@@ -17,13 +17,13 @@ from pytest_k8sha.core.errors import Inconclusive, RequestError, WaitTimeout
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, name_of
-from pytest_k8sha.core.kubernetes.taints import seconds_until_eviction
+from pytest_k8sha.core.kubernetes.taints import UNREACHABLE, seconds_until_eviction
 from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.faults.chaos.engines.nodes import NodesEngine
 from pytest_k8sha.faults.chaos.faults import node_fault
 from pytest_k8sha.faults.probes.cluster_health import canary
 from pytest_k8sha.faults.probes.cluster_health.failure_domains import Place, stands_on
-from pytest_k8sha.faults.probes.cluster_health.transition import UNREACHABLE, ObservedTransition
+from pytest_k8sha.faults.probes.cluster_health.transition import ObservedTransition
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
 
 if TYPE_CHECKING:

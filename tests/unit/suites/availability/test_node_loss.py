@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.kubernetes.taints import UNREACHABLE
 from pytest_k8sha.faults.probes.cluster_health.failure_domains import choose, choose_zone
-from pytest_k8sha.faults.probes.cluster_health.transition import UNREACHABLE, ObservedTransition
+from pytest_k8sha.faults.probes.cluster_health.transition import ObservedTransition
 from pytest_k8sha.suites.availability.disruptions.pod_rescheduling import (
     incomplete_workloads,
     watched,
