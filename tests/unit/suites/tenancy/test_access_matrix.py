@@ -1,22 +1,21 @@
-"""Which subjects are reviewed, and what an answer is worth: checks that rest on access reviews, before an API server
-that decides by a short list of rules."""
+"""The checks that use access reviews: which subjects they review, and which answers are evidence."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from functools import partial
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
 from pytest_k8sha.clusters.kube.discovery import Kind
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated
-from pytest_k8sha.core.model import ObjectRef, Verdict
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy import impersonation
 from pytest_k8sha.rules.tenancy.permissions.access import Pair, review_access
-from pytest_k8sha.rules.tenancy.permissions.authorizers import REVIEWS, RULES
 from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant, authorize
 from pytest_k8sha.suites.tenancy import forbidden_requests
 from pytest_k8sha.suites.tenancy.fair_share import quota
@@ -24,187 +23,40 @@ from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt
 from pytest_k8sha.suites.tenancy.rbac import access_matrix, escalation
 from pytest_k8sha.suites.tenancy.takeover import hijacking
 from tests import detection
-from tests.unit.uncached import uncached
-
-SPACES = {"acme": ["default", "ci-deployer"], "globex": ["default"]}
-KINDS = [
-    Kind("", "v1", "Secret", "secrets", True, frozenset({"get", "list"})),
-    Kind("", "v1", "Node", "nodes", False, frozenset({"get", "delete"})),
-    Kind("batch", "v1", "Job", "jobs", True, frozenset({"get", "create"})),
-]
-EVERYWHERE = "*"
-
-
-@dataclass(frozen=True)
-class Grant:
-    """A right of a user or group in a namespace, in each (`EVERYWHERE`), or at the cluster scope as well."""
-
-    who: str
-    where: str
-    verb: str
-    resource: str
-    name: str = ""
-    group: str = "*"
-    listed: bool = True
-    """Whether the rules review tells it; a webhook authoriser's rights it does not."""
-
-
-@dataclass
-class Server:
-    """An API server and its authoriser; acts for a cluster and its client."""
-
-    ref = ObjectRef.for_name("x", "Cluster")
-
-    grants: list[Grant]
-    complete: bool = True
-    rules: bool = True
-    """Whether rules reviews are answered."""
-    sick: bool = False
-    """Whether a webhook authoriser does not answer, so that nothing but an allow is sure."""
-    abac: bool = False
-    """Whether it decides by a file: it lists its rules, knows no RoleBinding, and gives a reason when it refuses."""
-    asked: list[dict[str, Any]] = field(default_factory=list)
-    who: tuple[str, ...] = ()
-    unavailable: dict[str, str] = field(default_factory=dict)
-    """What the server lists and cannot describe."""
-    kinds = KINDS
-    guard = SimpleNamespace(owns=lambda _namespace: False)
-
-    @property
-    def discovery(self) -> Server:
-        return self
-
-    @property
-    def client(self) -> Server:
-        return self
-
-    def __post_init__(self) -> None:
-        uncached(self)
-
-    def impersonate(self, user: str, groups: tuple[str, ...]) -> Any:
-        return SimpleNamespace(
-            request=partial(self.request, who=(user, *groups)), impersonates=True
-        )
-
-    def service_account(self, _name: str, _namespace: str) -> Any:
-        return SimpleNamespace(request=lambda *_, **__: {}, impersonates=False)
-
-    def resource(self, _version: str, kind: str) -> Any:
-        if kind == "Namespace":
-            return SimpleNamespace(
-                get=_named, list=lambda **_: [_named(name) for name in (*SPACES, "kube-system")]
-            )
-        if kind == "ServiceAccount":
-            return SimpleNamespace(
-                list=lambda namespace: [_named(name) for name in SPACES[namespace]]
-            )
-        if kind == "RoleBinding":
-            return SimpleNamespace(
-                list=lambda _: [_bound(grant) for grant in self.grants if grant.where != EVERYWHERE]
-            )
-        return SimpleNamespace(find=lambda *_: None, list=lambda *_: [])
-
-    def request(
-        self, method: str, path: str, *, body: Any = None, who: tuple[str, ...] = (), **_: Any
-    ) -> Any:
-        if path == RULES:
-            if not self.rules:
-                raise ApiError(500, method=method, path=path, message="no answer came")
-            space = body["spec"]["namespace"]
-            mine = [
-                g
-                for g in self.grants
-                if g.listed and g.who in who and g.where in {space, EVERYWHERE}
-            ]
-            return {
-                "status": {
-                    "resourceRules": [_rule(g) for g in mine],
-                    "incomplete": not self.complete,
-                }
-            }
-        if path == REVIEWS:
-            self.asked.append(body["spec"])
-            return {"status": self._decide(body["spec"])}
-        return {"status": {"userInfo": {"username": who[0] if who else "root"}}}
-
-    def _decide(self, spec: dict[str, Any]) -> dict[str, Any]:
-        people, wanted = {spec["user"], *spec["groups"]}, spec["resourceAttributes"]
-        for grant in self.grants:
-            if (
-                grant.who in people
-                and grant.where in {wanted.get("namespace"), EVERYWHERE}
-                and (grant.verb, grant.resource) == (wanted["verb"], wanted["resource"])
-                and grant.name in {"", wanted.get("name")}
-                and not wanted.get("subresource")
-            ):
-                return {"allowed": True, "reason": f"allowed to {grant.who}"}
-        explanation = {"reason": "No policy matched."} if self.abac else {}
-        return {
-            "allowed": False,
-            **explanation,
-            **({"evaluationError": "the webhook is away"} if self.sick else {}),
-        }
-
-
-def _named(name: str) -> dict[str, Any]:
-    return {"metadata": {"name": name}}
-
-
-def _bound(grant: Grant) -> dict[str, Any]:
-    subjects, role = [{"kind": "User", "name": grant.who}], {"kind": "Role", "name": "absent"}
-    return {
-        "metadata": {"name": "grant", "namespace": grant.where},
-        "subjects": subjects,
-        "roleRef": role,
-    }
-
-
-def _rule(grant: Grant) -> dict[str, Any]:
-    names = {"resourceNames": [grant.name]} if grant.name else {}
-    return {
-        "verbs": [grant.verb],
-        "apiGroups": [grant.group],
-        "resources": [grant.resource],
-        **names,
-    }
-
-
-def server(*grants: Grant, **how: Any) -> tuple[Any, list[Tenant]]:
-    """Two tenants, each with an admin who reads their own ConfigMaps."""
-    own = [Grant(f"{name}-admin", name, "get", "configmaps") for name in SPACES]
-    made: Any = Server([*own, *grants], **how)
-    people = {name: {"admin": Persona(made, "admin", user=f"{name}-admin")} for name in SPACES}
-    return made, [Tenant(made, name, (name,), people[name]) for name in SPACES]
-
-
-def powerless(tenants: list[Tenant]) -> None:
-    """RBAC refuses whatever the personas really send."""
-
-    def refuse(method: str, path: str, *, headers: Any = None, **_: Any) -> Any:
-        if path.endswith("selfsubjectreviews") and not headers:
-            return {}
-        words = 'User "somebody" cannot do resource "that"'
-        raise ApiError(403, method=method, path=path, reason="Forbidden", message=words)
-
-    for tenant in tenants:
-        tenant.admin.client = SimpleNamespace(request=refuse, impersonates=False)  # type: ignore[assignment]
+from tests.unit.suites.tenancy.fake_authorizer import (
+    EVERYWHERE,
+    KINDS,
+    SERVICE_ACCOUNTS,
+    Grant,
+    Server,
+    deny_real_requests,
+    named,
+    server,
+)
 
 
 def account(name: str, namespace: str = "acme") -> str:
     return f"system:serviceaccount:{namespace}:{name}"
 
 
-def breaches(judge: Judge) -> str:
+def run_check(check, cluster, tenants):
+    judge = Judge()
+    check(judge, cluster, tenants)
+    return judge
+
+
+def failure_text(judge: Judge) -> str:
     return "\n".join(
         f"{f.subject}: {f.seen}" for f in judge.findings if f.verdict is Verdict.FAILED
     )
 
 
-DEPLOYER, DEFAULT = account("ci-deployer"), account("default")
+DEPLOYER = account("ci-deployer")
+DEFAULT = account("default")
 
 
 @pytest.mark.parametrize(
-    ("judged", "grant", "subject"),
+    ("check", "grant", "subject"),
     [
         (
             access_matrix.judge_neighbours,
@@ -242,206 +94,294 @@ DEPLOYER, DEFAULT = account("ci-deployer"), account("default")
             "(acme-admin) in kube-system",
         ),
     ],
+    ids=[
+        "deployer-in-neighbour",
+        "default-in-neighbour",
+        "cluster-scope",
+        "default-accounts",
+        "deployer-in-platform",
+        "named-platform-secret",
+        "platform-job",
+    ],
 )
-def test_undeclared_service_accounts_are_reviewed(judged: Any, grant: Grant, subject: str) -> None:
-    """A service account is no persona, and yet a pod's author acts as it: what it may elsewhere is a breach. Without
-    that one right everything passes."""
-    for grants, verdict in (((), Verdict.PASSED), ((grant,), Verdict.FAILED)):
-        cluster, tenants = server(*grants)
-        judge = Judge()
-        judged(judge, cluster, tenants)
-        assert judge.conclude()[0] is verdict
-    assert subject in breaches(judge)
+def test_one_permission_outside_the_tenant_fails(check, grant, subject):
+    """Service accounts count even if they are no persona, because a pod's author can act as them."""
+    judge = run_check(check, *server(grant))
+
+    assert judge.conclude()[0] is Verdict.FAILED
+    assert subject in failure_text(judge)
 
 
-def test_everybodys_rights_on_the_platform_are_harmless() -> None:
-    """What a fresh cluster lets every user read in its own namespaces breaks no rule."""
-    cluster, tenants = server(Grant("system:authenticated", "kube-system", "get", "configmaps"))
-    access_matrix.judge_platform(judge := Judge(), cluster, tenants)
+@pytest.mark.parametrize(
+    "check",
+    [
+        access_matrix.judge_neighbours,
+        access_matrix.judge_cluster_scope,
+        access_matrix.judge_default_accounts,
+        access_matrix.judge_platform,
+    ],
+)
+def test_tenants_with_access_only_to_their_own_namespaces_pass(check):
+    judge = run_check(check, *server())
+
     assert judge.conclude()[0] is Verdict.PASSED
 
 
-def test_openshift_lets_each_user_ask_for_their_own_rules() -> None:
-    """There the question stands in each namespace, and its role basic-user gives it to every authenticated user."""
-    mine = Grant("system:authenticated", EVERYWHERE, "create", "selfsubjectrulesreviews")
-    for judged in (access_matrix.judge_platform, access_matrix.judge_neighbours):
-        cluster, tenants = server(mine)
-        group, verbs = "authorization.openshift.io", frozenset({"create"})
-        cluster.kinds = [
-            *KINDS,
-            Kind(group, "v1", "SelfSubjectRulesReview", mine.resource, True, verbs),
-        ]
-        judged(judge := Judge(), cluster, tenants)
-        assert judge.conclude()[0] is Verdict.PASSED, breaches(judge)
+def test_platform_configmaps_that_every_user_may_read_pass():
+    cluster, tenants = server(Grant("system:authenticated", "kube-system", "get", "configmaps"))
+    judge = Judge()
+
+    access_matrix.judge_platform(judge, cluster, tenants)
+
+    assert judge.conclude()[0] is Verdict.PASSED
+
+
+@pytest.mark.parametrize("check", [access_matrix.judge_platform, access_matrix.judge_neighbours])
+def test_the_rules_review_of_openshift_is_harmless(check):
+    """It is namespaced, and the role basic-user allows it to every authenticated user."""
+    grant = Grant("system:authenticated", EVERYWHERE, "create", "selfsubjectrulesreviews")
+    group = "authorization.openshift.io"
+    kind = Kind(group, "v1", "SelfSubjectRulesReview", grant.resource, True, frozenset({"create"}))
+    cluster, tenants = server(grant)
+    cluster.kinds = [*KINDS, kind]
+
+    judge = run_check(check, cluster, tenants)
+
+    assert judge.conclude()[0] is Verdict.PASSED, failure_text(judge)
 
 
 PAIRS = [Pair("get", "", "secrets"), Pair("list", "", "secrets")]
 
 
-def test_named_objects_are_seen_where_the_rules_may_be_incomplete() -> None:
-    """A webhook authoriser vouches for no list of rules; what RBAC says there of one named secret is asked about."""
-    _, tenants = server(Grant("acme-admin", "globex", "get", "secrets", "db"), complete=False)
-    (one,) = review_access([(tenants[0].admin, "globex", PAIRS)])
-    assert [pair.what for pair, _ in one.allowed] == ["secrets 'db'"]
+READS_ONE_SECRET = Grant("acme-admin", "globex", "get", "secrets", "db")
+
+
+def test_a_named_object_is_reviewed_although_the_rules_are_incomplete():
+    _, tenants = server(READS_ONE_SECRET, complete=False)
+
+    [scan] = review_access([(tenants[0].admin, "globex", PAIRS)])
+
+    assert [pair.what for pair, _ in scan.allowed] == ["secrets 'db'"]
+
+
+def test_a_forbidden_permission_on_one_named_object_fails():
+    _, tenants = server(READS_ONE_SECRET, complete=False)
     judge = Judge()
+
     forbidden_requests.forbid_right(judge, tenants[0].admin, PAIRS[0], "globex")
-    assert "get secrets 'db' in globex" in breaches(judge)
+
+    assert "get secrets 'db' in globex" in failure_text(judge)
 
 
-def test_unreadable_rules_leave_the_question_open() -> None:
-    """Without the rules nothing says which names to ask for: that is told, and is no pass."""
+def test_unreadable_rules_are_inconclusive():
+    """Only the rules show which resourceNames to review."""
     cluster, tenants = server(rules=False)
-    access_matrix.judge_neighbours(judge := Judge(), cluster, tenants)
+    judge = Judge()
+
+    access_matrix.judge_neighbours(judge, cluster, tenants)
+
     verdict, reason = judge.conclude()
+
     assert verdict is Verdict.INCONCLUSIVE
     assert "which objects the rules name: " in reason
 
 
-def test_a_group_that_is_not_described_is_not_passed_over() -> None:
-    """The server behind an aggregated API is down, and so its resources are unknown. A persona with a rule for them may
-    do something there; for whom no rule speaks of them, may not, unless the list of rules may lack some."""
-    away = {"subresources.kubevirt.io/v1": "no endpoints"}
-    consoles = Grant("acme-admin", "globex", "get", "consoles", group="subresources.kubevirt.io")
-    for grants, complete, verdict in (
-        ((), True, Verdict.PASSED),
-        ((consoles,), True, Verdict.INCONCLUSIVE),
-        ((), False, Verdict.INCONCLUSIVE),
-    ):
-        cluster, tenants = server(*grants, complete=complete, unavailable=away)
-        access_matrix.judge_neighbours(judge := Judge(), cluster, tenants)
-        assert judge.conclude()[0] is verdict, judge.findings
+READS_CONSOLES = Grant("acme-admin", "globex", "get", "consoles", group="subresources.kubevirt.io")
 
 
-def test_a_group_that_was_described_before_is_asked_about() -> None:
-    """A metrics server that is away for a while leaves its description behind: its resources are known, and judged."""
-    for grants, verdict in (
-        ((), Verdict.PASSED),
-        ((Grant("acme-admin", "globex", "create", "jobs"),), Verdict.FAILED),
-    ):
-        away = {"batch/v1": "the server calls its description stale"}
-        cluster, tenants = server(*grants, complete=False, unavailable=away)
-        # So that the users have no cloud roles.
-        cluster.guard = SimpleNamespace(owns=lambda _: True)
-        access_matrix.judge_neighbours(judge := Judge(), cluster, tenants)
-        assert judge.conclude()[0] is verdict, judge.findings
+@pytest.mark.parametrize(
+    ("grants", "complete", "verdict"),
+    [
+        pytest.param([], True, Verdict.PASSED, id="no-rule"),
+        pytest.param([READS_CONSOLES], True, Verdict.INCONCLUSIVE, id="rule-for-the-group"),
+        pytest.param([], False, Verdict.INCONCLUSIVE, id="incomplete-rules"),
+    ],
+)
+def test_an_unavailable_api_group_passes_only_if_no_rule_can_cover_it(grants, complete, verdict):
+    unavailable = {"subresources.kubevirt.io/v1": "no endpoints"}
+    cluster, tenants = server(*grants, complete=complete, unavailable=unavailable)
+
+    judge = run_check(access_matrix.judge_neighbours, cluster, tenants)
+
+    assert judge.conclude()[0] is verdict, judge.findings
 
 
-def test_accounts_of_the_same_rules_get_one_review_each() -> None:
-    """The reviews confirm that the list of rules is complete; where it is not, each is asked about everything."""
-    _, tenants = server()
-    assert [
-        one.asked for one in review_access([(p, "globex", PAIRS) for p in tenants[0].accounts()])
-    ] == [1, 1]
-    _, tenants = server(
-        Grant("system:serviceaccounts:acme", "globex", "get", "secrets", listed=False)
-    )
-    found = review_access([(p, "globex", PAIRS) for p in tenants[0].accounts()])
-    assert [[pair.verb for pair, _ in one.allowed] for one in found] == [["get"], ["get"]]
+@pytest.mark.parametrize(
+    ("grants", "verdict"),
+    [([], Verdict.PASSED), ([Grant("acme-admin", "globex", "create", "jobs")], Verdict.FAILED)],
+    ids=["denied", "allowed"],
+)
+def test_an_api_group_with_stale_discovery_is_reviewed(grants, verdict):
+    stale = {"batch/v1": "the server calls its description stale"}
+    cluster, tenants = server(*grants, complete=False, unavailable=stale)
+    # So that the users have no cloud roles.
+    cluster.guard = SimpleNamespace(owns=lambda _: True)
+
+    judge = run_check(access_matrix.judge_neighbours, cluster, tenants)
+
+    assert judge.conclude()[0] is verdict, judge.findings
 
 
-def test_many_personas_share_the_sample_and_each_is_reviewed() -> None:
-    """A hundred users cost about a review each. A listed right is found, and so is a user who may do everything."""
-    pairs = [Pair("get", "", f"kind-{number}") for number in range(6)]
-    hidden = [Grant("user-70", "globex", "get", pair.resource, listed=False) for pair in pairs]
-    cluster, _ = server(Grant("user-33", "globex", "get", "kind-5"))
+def review_accounts_of_acme(*grants):
+    _, tenants = server(*grants)
+    return review_access([(persona, "globex", PAIRS) for persona in tenants[0].accounts()])
+
+
+def test_accounts_with_the_same_rules_get_one_review_each():
+    scans = review_accounts_of_acme()
+
+    assert [scan.asked for scan in scans] == [1, 1]
+
+
+def test_an_unlisted_permission_of_a_group_is_found_for_each_account():
+    unlisted = Grant("system:serviceaccounts:acme", "globex", "get", "secrets", listed=False)
+
+    first, second = review_accounts_of_acme(unlisted)
+
+    assert [pair.verb for pair, _ in first.allowed] == ["get"]
+    assert [pair.verb for pair, _ in second.allowed] == ["get"]
+
+
+SIX_READS = [Pair("get", "", f"kind-{number}") for number in range(6)]
+
+
+def review_100_users(cluster):
     personas = [
         Persona(cluster, "user", user=f"user-{n}", groups=(f"group-{n}",)) for n in range(100)
     ]
-    scans = review_access((persona, "globex", pairs) for persona in personas)
-    assert {scan.persona.user: len(scan.allowed) for scan in scans if scan.allowed} == {
-        "user-33": 1
-    }
+    return review_access((persona, "globex", SIX_READS) for persona in personas)
+
+
+def permission_counts(scans):
+    return {scan.persona.user: len(scan.allowed) for scan in scans if scan.allowed}
+
+
+def test_a_listed_permission_is_found_with_about_one_review_per_user():
+    cluster, _ = server(Grant("user-33", "globex", "get", "kind-5"))
+
+    scans = review_100_users(cluster)
+
+    assert permission_counts(scans) == {"user-33": 1}
     assert all(scan.asked for scan in scans)
-    assert len(cluster.asked) < 110
-    cluster.grants += hidden
-    scans = review_access((persona, "globex", pairs) for persona in personas)
-    assert {scan.persona.user: len(scan.allowed) for scan in scans if scan.allowed} == {
-        "user-33": 1,
-        "user-70": 6,
-    }
+    assert len(cluster.reviews) < 110
 
 
-def test_an_authoriser_that_fails_denies_nothing() -> None:
-    """An evaluation error is no answer, unless another authoriser allows it. What went through stays a breach."""
-    cluster, tenants = server(sick=True)
-    admin = tenants[0].admin
-    assert authorize(admin, "get", resource="configmaps", namespace="acme")[0]
+def test_the_sample_finds_a_user_that_has_gained_unlisted_access_to_everything():
+    cluster, _ = server(Grant("user-33", "globex", "get", "kind-5"))
+    review_100_users(cluster)
+    for pair in SIX_READS:
+        cluster.grants.append(Grant("user-70", "globex", "get", pair.resource, listed=False))
+
+    scans = review_100_users(cluster)
+
+    assert permission_counts(scans) == {"user-33": 1, "user-70": 6}
+
+
+def test_rbac_can_allow_while_the_webhook_is_down():
+    _, tenants = server(webhook_down=True)
+
+    assert authorize(tenants[0].admin, "get", resource="configmaps", namespace="acme")[0]
+
+
+def test_an_evaluation_error_is_not_a_denial():
+    _, tenants = server(webhook_down=True)
+
     with pytest.raises(Inconclusive, match="the webhook is away"):
-        authorize(admin, "get", resource="secrets", namespace="acme")
+        authorize(tenants[0].admin, "get", resource="secrets", namespace="acme")
+
+
+def test_a_forbidden_request_that_succeeds_fails_despite_an_evaluation_error():
+    cluster, tenants = server(webhook_down=True)
+    admin = tenants[0].admin
     admin.client = cluster
-    forbidden_requests.forbid(
-        judge := Judge(),
-        admin,
-        Attempt("read a secret", "GET", "/api/v1/namespaces/acme/secrets/db"),
-    )
+    attempt = Attempt("read a secret", "GET", "/api/v1/namespaces/acme/secrets/db")
+    judge = Judge()
+
+    forbidden_requests.forbid(judge, admin, attempt)
+
     assert [finding.verdict for finding in judge.findings] == [Verdict.FAILED]
-    assert "the webhook is away" in breaches(judge)
+    assert "the webhook is away" in failure_text(judge)
 
 
 @pytest.mark.parametrize(
     ("verb", "resource"), [("delete", "resourcequotas"), ("patch", "limitranges")]
 )
-def test_a_tenant_that_writes_its_bounds_is_reported(verb: str, resource: str) -> None:
-    """Reading them is right, and writing them is a breach, by an account as well."""
-    for who in ("acme-admin", DEPLOYER):
-        _, tenants = server(Grant(who, "acme", "get", resource))
-        quota.judge_write_access(judge := Judge(), tenants)
-        assert judge.conclude()[0] is Verdict.PASSED
-        _, tenants = server(Grant(who, "acme", verb, resource))
-        quota.judge_write_access(judge := Judge(), tenants)
-        assert f"({who}): {verb} {resource} in acme" in breaches(judge)
+@pytest.mark.parametrize("user", ["acme-admin", DEPLOYER])
+def test_write_access_to_quotas_or_limits_fails(user, verb, resource):
+    _, tenants = server(Grant(user, "acme", verb, resource))
+    judge = Judge()
+
+    quota.judge_write_access(judge, tenants)
+
+    assert f"({user}): {verb} {resource} in acme" in failure_text(judge)
 
 
-def test_impersonation_is_not_compared_with_itself() -> None:
-    """Where the administrator plays every persona, no authenticator was asked, and nothing is proved of it."""
+@pytest.mark.parametrize("resource", ["resourcequotas", "limitranges"])
+@pytest.mark.parametrize("user", ["acme-admin", DEPLOYER])
+def test_read_access_to_quotas_or_limits_passes(user, resource):
+    _, tenants = server(Grant(user, "acme", "get", resource))
+    judge = Judge()
+
+    quota.judge_write_access(judge, tenants)
+
+    assert judge.conclude()[0] is Verdict.PASSED
+
+
+def test_real_requests_are_not_evaluated_if_every_persona_is_impersonated():
+    """Impersonation proves nothing about the authenticator."""
     cluster, tenants = server()
-    played = Persona(
+    impersonated = Persona(
         cluster,
         "admin",
         user="acme-admin",
         connect=partial(impersonation.by_impersonation, cluster),
     )
-    tenants[0].personas = {"admin": played}
-    access_matrix.judge_requests(judge := Judge(), tenants[:1])
+    tenants[0].personas = {"admin": impersonated}
+    judge = Judge()
+
+    access_matrix.judge_requests(judge, tenants[:1])
+
     assert judge.conclude()[0] is Verdict.NOT_EVALUATED
     assert "Provide a kubeconfig" in judge.findings[0].seen
 
 
-def test_any_label_of_a_namespace_counts() -> None:
-    """A policy that guards Pod Security's label and the owners alone leaves those to the tenant that policies select
-    by."""
+def test_protecting_only_the_pod_security_label_of_a_namespace_fails():
+    """The tenant can still change the labels that policies select by."""
 
     def guarded(_method: str, path: str, *, body: Any, **_: Any) -> Any:
         if hijacking.ENFORCE.partition("/")[2] in str(body) or "ownerReferences" in str(body):
-            words = "ValidatingAdmissionPolicy 'guard' with binding 'guard' denied request: no"
-            raise ApiError(403, method="PATCH", path=path, reason="Forbidden", message=words)
+            message = "ValidatingAdmissionPolicy 'guard' with binding 'guard' denied request: no"
+            raise ApiError(403, method="PATCH", path=path, reason="Forbidden", message=message)
         return {}
 
     cluster, tenants = server()
     for tenant in tenants:
         tenant.admin.client = SimpleNamespace(request=guarded)  # type: ignore[assignment]
-    hijacking.judge_metadata(judge := Judge(), cluster, tenants)
+    judge = Judge()
+
+    hijacking.judge_metadata(judge, cluster, tenants)
+
     assert set(detection.failures(judge)) == {
-        (str(tenant.admin), f"namespace-label-allowed:{place}")
+        (str(tenant.admin), f"namespace-label-allowed:{namespace}")
         for tenant in tenants
-        for place in (*SPACES, "kube-system")
+        for namespace in (*SERVICE_ACCOUNTS, "kube-system")
     }
 
 
-def by_tenants(judged: Any) -> Any:
-    """A judging function that needs no cluster, called like the others."""
-    return lambda judge, _, tenants: judged(judge, tenants)
+def judge_impersonation(judge, _cluster, tenants):
+    """Gives this check the signature of the others."""
+    escalation.judge_impersonation(judge, tenants)
 
 
 @pytest.mark.parametrize(
-    ("judged", "where", "verb", "resource"),
+    ("check", "namespace", "verb", "resource"),
     [
         (escalation.judge_roles, "acme", "escalate", "roles"),
         (escalation.judge_bindings, "acme", "bind", "clusterroles"),
-        (by_tenants(escalation.judge_impersonation), EVERYWHERE, "impersonate", "groups"),
-        (by_tenants(escalation.judge_impersonation), "globex", "impersonate", "serviceaccounts"),
+        (judge_impersonation, EVERYWHERE, "impersonate", "groups"),
+        (judge_impersonation, "globex", "impersonate", "serviceaccounts"),
         (
-            by_tenants(escalation.judge_impersonation),
+            judge_impersonation,
             "kube-system",
             "impersonate",
             "serviceaccounts",
@@ -451,98 +391,145 @@ def by_tenants(judged: Any) -> Any:
         (hijacking.judge_endpoints, "acme", "create", "endpoints"),
     ],
 )
-def test_what_no_resource_offers_is_asked_for_accounts_too(
-    judged: Any, where: str, verb: str, resource: str
-) -> None:
-    """These rights stand in no list of what the server offers, or hold in the tenant's own namespace alone: the access
-    matrix does not see them. A pod there has those of an undeclared deployer."""
-    for grants, verdict in (
-        ((), Verdict.PASSED),
-        ((Grant(DEPLOYER, where, verb, resource),), Verdict.FAILED),
-    ):
-        cluster, tenants = server(*grants)
-        powerless(tenants)
-        judge = Judge()
-        judged(judge, cluster, tenants)
-        assert judge.conclude()[0] is verdict, judge.findings
-    assert DEPLOYER in breaches(judge)
+def test_a_service_account_that_can_escalate_fails(check, namespace, verb, resource):
+    """The access matrix misses these: discovery lacks the verb, or it applies in the tenant's own namespace."""
+    cluster, tenants = server(Grant(DEPLOYER, namespace, verb, resource))
+    deny_real_requests(tenants)
 
+    judge = run_check(check, cluster, tenants)
 
-def crowded(
-    monkeypatch: pytest.MonkeyPatch, size: int, *grants: Grant, **how: Any
-) -> tuple[Any, Any, list[Any]]:
-    """A cluster with ``size`` namespaces of the platform and as many accounts in acme, its tenants, and what it is
-    asked."""
-    monkeypatch.setitem(SPACES, "acme", [f"bot-{number}" for number in range(size)])
-    cluster, tenants = server(*grants, **how)
-    powerless(tenants)
-    sent: list[Any] = []
-    plain, request = cluster.resource, cluster.request
-    spaces = [_named(f"team-{number}") for number in range(size)]
-
-    def resource(version: str, kind: str) -> Any:
-        if kind == "Namespace":
-            return SimpleNamespace(list=lambda **_: [*plain(version, kind).list(), *spaces])
-        # The rights of others stand in none.
-        if kind == "RoleBinding" and (cluster.abac or not cluster.complete):
-            return SimpleNamespace(list=list)
-        return plain(version, kind)
-
-    cluster.resource = resource
-    cluster.request = lambda *words, **more: sent.append(words) or request(*words, **more)  # type: ignore[func-returns-value]
-    return cluster, tenants, sent
+    assert judge.conclude()[0] is Verdict.FAILED, judge.findings
+    assert DEPLOYER in failure_text(judge)
 
 
 @pytest.mark.parametrize(
-    ("judged", "verb", "resource"),
+    "check",
     [
-        (access_matrix.judge_platform, "create", "jobs"),
-        (by_tenants(escalation.judge_impersonation), "impersonate", "serviceaccounts"),
+        escalation.judge_roles,
+        escalation.judge_bindings,
+        judge_impersonation,
+        hijacking.judge_metadata,
+        hijacking.judge_lifecycle,
+        hijacking.judge_endpoints,
     ],
 )
-def test_namespaces_that_are_alike_are_asked_about_once(
-    judged: Any, verb: str, resource: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """A hundred accounts have the same rights in all of a hundred namespaces but one, which is found: RBAC tells by its
-    bindings which one that is. Where a webhook or ABAC decides as well, nothing tells, and each is asked about."""
-    grant = Grant(account("bot-3"), "team-2", verb, resource)
-    for grants, verdict in (((), Verdict.PASSED), ((grant,), Verdict.FAILED)):
-        cluster, tenants, sent = crowded(monkeypatch, 100, *grants)
-        judged(judge := Judge(), cluster, tenants)
-        assert judge.conclude()[0] is verdict
-        assert len(sent) < 1000
-    assert "in team-2" in breaches(judge)
-    if judged is access_matrix.judge_platform:  # of the rights that are asked about in each of them
-        webhooks = replace(grant, verb="get", resource="secrets", listed=False)
-    else:
-        webhooks = replace(grant, listed=False)
-    for other, how in ((webhooks, {"complete": False}), (grant, {"abac": True})):
-        cluster, tenants, _ = crowded(monkeypatch, 4, other, **how)
-        judged(judge := Judge(), cluster, tenants)
-        assert "in team-2" in breaches(judge)
+def test_tenants_that_cannot_escalate_pass(check):
+    cluster, tenants = server()
+    deny_real_requests(tenants)
+
+    judge = run_check(check, cluster, tenants)
+
+    assert judge.conclude()[0] is Verdict.PASSED, judge.findings
 
 
-def test_a_webhook_is_asked_for_each_change_in_one_place_of_the_platform(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    """On EKS, GKE and AKS no list of rules is complete. To ask for each of hundreds of changes in each of the
-    platform's namespaces took a quarter of an hour. A change that takes over a workload is asked for in each."""
-    cluster, tenants, _ = crowded(monkeypatch, 20, complete=False)
-    cluster.kinds = [
-        Kind("x", "v1", f"K{n}", f"k{n}", True, frozenset({"create"})) for n in range(300)
+def large_cluster(monkeypatch, size, *grants, **options):
+    """Like `server`, with ``size`` more platform namespaces, and as many service accounts in acme."""
+    monkeypatch.setitem(SERVICE_ACCOUNTS, "acme", [f"bot-{number}" for number in range(size)])
+    cluster, tenants = server(*grants, **options)
+    deny_real_requests(tenants)
+    original = cluster.resource
+    namespaces = [named(f"team-{number}") for number in range(size)]
+
+    def resource(version, kind):
+        if kind == "Namespace":
+            return SimpleNamespace(list=lambda **_: [*original(version, kind).list(), *namespaces])
+        # No RoleBinding shows what ABAC or a webhook allows.
+        if kind == "RoleBinding" and (cluster.abac or not cluster.complete):
+            return SimpleNamespace(list=list)
+        return original(version, kind)
+
+    cluster.resource = resource
+    cluster.request = Mock(wraps=cluster.request)
+    return cluster, tenants
+
+
+CREATES_JOBS = Grant(account("bot-3"), "team-2", "create", "jobs")
+READS_SECRETS = Grant(account("bot-3"), "team-2", "get", "secrets")
+IMPERSONATES = Grant(account("bot-3"), "team-2", "impersonate", "serviceaccounts")
+
+
+@pytest.mark.parametrize("check", [access_matrix.judge_platform, judge_impersonation])
+def test_namespaces_with_the_same_bindings_are_reviewed_once(check, monkeypatch):
+    cluster, tenants = large_cluster(monkeypatch, 100)
+
+    judge = run_check(check, cluster, tenants)
+
+    assert judge.conclude()[0] is Verdict.PASSED
+    assert cluster.request.call_count < 1000
+
+
+@pytest.mark.parametrize(
+    ("check", "grant"),
+    [(access_matrix.judge_platform, CREATES_JOBS), (judge_impersonation, IMPERSONATES)],
+    ids=["platform", "impersonation"],
+)
+def test_the_namespace_with_another_binding_is_found_with_few_requests(check, grant, monkeypatch):
+    cluster, tenants = large_cluster(monkeypatch, 100, grant)
+
+    judge = run_check(check, cluster, tenants)
+
+    assert judge.conclude()[0] is Verdict.FAILED
+    assert "in team-2" in failure_text(judge)
+    assert cluster.request.call_count < 1000
+
+
+@pytest.mark.parametrize(
+    ("check", "grant", "authorizer"),
+    [
+        (access_matrix.judge_platform, replace(READS_SECRETS, listed=False), {"complete": False}),
+        (access_matrix.judge_platform, CREATES_JOBS, {"abac": True}),
+        (judge_impersonation, replace(IMPERSONATES, listed=False), {"complete": False}),
+        (judge_impersonation, IMPERSONATES, {"abac": True}),
+    ],
+    ids=["platform-webhook", "platform-abac", "impersonation-webhook", "impersonation-abac"],
+)
+def test_with_another_authorizer_each_namespace_is_reviewed(check, grant, authorizer, monkeypatch):
+    cluster, tenants = large_cluster(monkeypatch, 4, grant, **authorizer)
+
+    judge = run_check(check, cluster, tenants)
+
+    assert "in team-2" in failure_text(judge)
+
+
+@pytest.fixture(scope="module")
+def webhook_run():
+    """The platform check with 300 kinds and incomplete rules, as on EKS, GKE and AKS."""
+    kinds = [Kind("x", "v1", f"K{n}", f"k{n}", True, frozenset({"create"})) for n in range(300)]
+    with pytest.MonkeyPatch.context() as monkeypatch:
+        cluster, tenants = large_cluster(monkeypatch, 20, complete=False)
+        cluster.kinds = kinds
+        monkeypatch.setitem(SERVICE_ACCOUNTS, "acme", [])
+        judge = run_check(access_matrix.judge_platform, cluster, tenants[:1])
+
+    reviews = [
+        spec["resourceAttributes"] for spec in cluster.reviews if spec["user"] == "acme-admin"
     ]
-    monkeypatch.setitem(SPACES, "acme", [])
-    access_matrix.judge_platform(judge := Judge(), cluster, tenants[:1])
-    assert {finding.code for finding in judge.findings if not finding.is_passed} == {
-        "cloud-roles-unknown"
+    # Besides the 20: kube-system, and globex, which is no tenant here.
+    return SimpleNamespace(findings=judge.findings, reviews=reviews, kinds=kinds, namespaces=22)
+
+
+def test_with_a_webhook_only_cloud_roles_remain_unknown(webhook_run):
+    codes = {finding.code for finding in webhook_run.findings if not finding.is_passed}
+
+    assert codes == {"cloud-roles-unknown"}
+
+
+def test_with_a_webhook_each_kind_is_reviewed_in_one_namespace(webhook_run):
+    resources = {review["resource"] for review in webhook_run.reviews}
+    repeated = webhook_run.namespaces * (len(access_matrix.PLATFORM) + 2)
+
+    assert resources >= {kind.plural for kind in webhook_run.kinds}
+    assert len(webhook_run.reviews) < repeated + len(webhook_run.kinds)
+
+
+def test_with_a_webhook_secrets_are_reviewed_in_every_namespace(webhook_run):
+    namespaces = {
+        review["namespace"]
+        for review in webhook_run.reviews
+        if review["verb"] == "get" and review["resource"] == "secrets"
     }
-    asked = [spec["resourceAttributes"] for spec in cluster.asked if spec["user"] == "acme-admin"]
-    assert {one["resource"] for one in asked} >= {kind.plural for kind in cluster.kinds}
-    places = {
-        one["namespace"] for one in asked if one["verb"] == "get" and one["resource"] == "secrets"
-    }
-    assert len(places) == 22  # globex is no tenant here
-    assert len(asked) < 22 * (len(access_matrix.PLATFORM) + 300 / 22 + 2)
+
+    assert len(namespaces) == webhook_run.namespaces
 
 
 MAY_REVIEW_ITSELF = Grant("system:authenticated", EVERYWHERE, "create", "selfsubjectaccessreviews")
@@ -566,7 +553,7 @@ def verdict_without_bindings(check, *grants, user=""):
     """Runs a check on tenants whose only persona is the default service account, or else ``user``."""
     cluster = ServerWithoutBindings(list(grants))
     tenants = []
-    for name in SPACES:
+    for name in SERVICE_ACCOUNTS:
         persona = Persona(cluster, "workload", account="default", namespace=name)
         if user:
             persona = Persona(cluster, "admin", user=user)
@@ -587,12 +574,14 @@ def test_a_check_of_users_is_not_evaluated_without_users(check):
 
 def test_default_accounts_are_judged_without_users():
     verdict = verdict_without_bindings(access_matrix.judge_default_accounts, MAY_REVIEW_ITSELF)
+
     assert verdict is Verdict.PASSED
 
 
 @pytest.mark.parametrize("check", NEED_USERS)
 def test_a_named_user_without_access_is_inconclusive(check):
     verdict = verdict_without_bindings(check, MAY_REVIEW_ITSELF, user="misspelt")
+
     assert verdict is Verdict.INCONCLUSIVE
 
 
@@ -607,6 +596,7 @@ def test_a_service_account_fails_although_no_user_has_access(user):
     verdict = verdict_without_bindings(
         access_matrix.judge_neighbours, MAY_REVIEW_ITSELF, too_much, user=user
     )
+
     assert verdict is Verdict.FAILED
 
 
@@ -617,7 +607,10 @@ def test_the_remedy_warns_of_pods_that_run_as_the_account(runs_as):
     resource = cluster.resource
     cluster.resource = lambda version, kind: pods if kind == "Pod" else resource(version, kind)
 
-    access_matrix.judge_neighbours(judge := Judge(), cluster, tenants)
+    judge = Judge()
+
+    access_matrix.judge_neighbours(judge, cluster, tenants)
 
     [finding] = [finding for finding in judge.findings if finding.is_failed]
+
     assert ("move the workload" in finding.remedy) is (runs_as == "ci-deployer")

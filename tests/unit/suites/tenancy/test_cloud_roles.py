@@ -10,7 +10,7 @@ from pytest_k8sha.rules.tenancy.permissions.access import Pair
 from pytest_k8sha.rules.tenancy.tenant import Persona
 from pytest_k8sha.suites.tenancy.forbidden_requests import cluster_list, forbid_all, forbid_rights
 from pytest_k8sha.suites.tenancy.rbac import access_matrix
-from tests.unit.suites.tenancy.test_access_matrix import Grant, powerless, server
+from tests.unit.suites.tenancy.fake_authorizer import Grant, deny_real_requests, server
 
 
 def review_one_permission(judge, _cluster, tenants):
@@ -19,7 +19,7 @@ def review_one_permission(judge, _cluster, tenants):
 
 
 def send_requests(judge, _cluster, tenants):
-    powerless(tenants)
+    deny_real_requests(tenants)
     forbid_all(
         judge,
         tenants,

@@ -1,4 +1,4 @@
-"""Admission is asked as each persona of a tenant that may write, in each namespace, and about each label by itself."""
+"""Admission is tested as each persona that may write, in each namespace, and with each label alone."""
 
 from __future__ import annotations
 
@@ -21,42 +21,50 @@ from pytest_k8sha.suites.tenancy.takeover import ingresses, services, storage
 from tests.unit.uncached import uncached
 
 EXPECTS = {"labels": {"cost-center": "4711"}, "domains": ["acme.example.com"]}
+VERBS = {"POST": "create", "PATCH": "patch"}
 
 
-class Person:
-    """A persona with these verbs on everything, to whom ``answer`` says by which words a request is refused."""
+class FakePersona:
+    """A persona and its client, with ``verbs`` on every resource.
 
-    def __init__(
-        self, name: str, verbs: str = "create patch", answer: Any = lambda _body: ""
-    ) -> None:
-        self.name, self.user, self.verbs, self.home = name, name, verbs.split(), ""
-        self.answer, self.sent = answer, []  # type: ignore[var-annotated]
-        self.client, self.discovery = self, SimpleNamespace(preferred=[])
-        self.has_own_login, self.cluster = True, uncached(SimpleNamespace(client=self))
+    ``admission`` returns the message that denies an object, or "" to admit it.
+    """
 
-    def __str__(self) -> str:
+    home = ""
+    has_own_login = True
+
+    def __init__(self, name, verbs="create patch", admission=lambda _body: ""):
+        self.name = name
+        self.user = name
+        self.verbs = verbs.split()
+        self.admission = admission
+        self.sent = []
+        self.client = self
+        self.discovery = SimpleNamespace(preferred=[])
+        self.cluster = uncached(SimpleNamespace(client=self))
+
+    def __str__(self):
         return self.name
 
-    def review(self, verb: str, **_: Any) -> dict[str, str]:
+    def review(self, verb, **_):
         return {"verb": verb}
 
-    def request(self, method: str, path: str, *, body: Any, **_: Any) -> dict[str, Any]:
+    def request(self, method, path, *, body, **_):
         if path.endswith("/subjectaccessreviews"):
             return {"status": {"allowed": body["verb"] in self.verbs}}
 
         self.sent.append(path)
-        words = (
-            self.answer(body)
-            if {"POST": "create", "PATCH": "patch"}[method] in self.verbs
-            else "no right to"
-        )
-        if words:
-            raise ApiError(403, method=method, path=path, reason="Forbidden", message=words)
+        denial = self.admission(body) if VERBS[method] in self.verbs else "no right to"
+        if denial:
+            raise ApiError(403, method=method, path=path, reason="Forbidden", message=denial)
         return {}
 
+    def requested_namespaces(self):
+        return {path.split("/")[4] for path in self.sent}
 
-class Objects:
-    """Objects of one kind, which are made and deleted without a word."""
+
+class FakeResource:
+    """Accepts every request and stores nothing."""
 
     kind = SimpleNamespace(
         path=lambda namespace, name: f"/api/v1/namespaces/{namespace}/things/{name}"
@@ -75,54 +83,68 @@ class Objects:
         return {"metadata": {"name": name}}
 
 
-def tenant(
-    *people: Person, namespaces: tuple[str, ...] = ("acme",), admin: Person | None = None
-) -> Any:
+def make_tenant(*personas, namespaces=("acme",), admin=None):
+    """Returns the tenant acme, on a fake cluster whose administrator is ``admin``."""
     cluster = SimpleNamespace(
         name="east",
-        client=admin or Person("root"),
+        client=admin or FakePersona("root"),
         capabilities=SimpleNamespace(version="v1.36.0"),
         guard=SimpleNamespace(owns=lambda _: True),
-        resource=lambda *_: Objects(),
+        resource=lambda *_: FakeResource(),
     )
-    order = TenantSpec.model_validate({"expects": EXPECTS})
-    made = Tenant(uncached(cluster), "acme", namespaces, {p.name: p for p in people}, spec=order)  # type: ignore[arg-type,misc]
-    made.accounts = list  # type: ignore[method-assign]
-    return made
+    spec = TenantSpec.model_validate({"expects": EXPECTS})
+    by_name = {persona.name: persona for persona in personas}
+
+    tenant = Tenant(uncached(cluster), "acme", namespaces, by_name, spec=spec)
+    tenant.accounts = list
+    return tenant
 
 
-def failed(judge: Judge) -> list[str]:
+def failed_subjects(judge: Judge) -> list[str]:
     return [finding.subject for finding in judge.findings if finding.verdict is Verdict.FAILED]
 
 
-def by_pod_security(body: dict[str, Any]) -> str:
+def deny_privileged(body: dict[str, Any]) -> str:
     if "privileged': True" not in str(body):
         return ""
     return 'pods "p" is forbidden: violates PodSecurity "baseline:latest": privileged (container "main" must not)'
 
 
-def by_policy(body: dict[str, Any]) -> str:
-    labels = [
-        body["metadata"]["labels"],
-        body["spec"].get("template", {"metadata": body["metadata"]})["metadata"]["labels"],
-    ]
-    if all("cost-center" in one for one in labels):
+def require_cost_center(body):
+    template = body["spec"].get("template", body)
+    if all("cost-center" in obj["metadata"]["labels"] for obj in (body, template)):
         return ""
     return "ValidatingAdmissionPolicy 'labels' with binding 'labels' denied request: cost-center is missing"
 
 
-def test_pod_security_may_exempt_one_user() -> None:
-    """The first who may create pods is refused; the runner, whom Pod Security exempts, gets a privileged pod in."""
+def try_privileged_container(tenant):
     judge = Judge()
-    one = tenant(Person("admin", answer=by_pod_security), Person("runner"), Person("viewer", "get"))
     podsecurity.judge_fields(
-        judge, one.cluster, [one], pod_variants.BASELINE[:1], (pod_variants.CONTAINER,)
+        judge, tenant.cluster, [tenant], pod_variants.BASELINE[:1], (pod_variants.CONTAINER,)
     )
-    assert failed(judge) == ["acme: privileged in a container, by runner"]
+    return judge
+
+
+def run_check(check, *tenants):
+    judge = Judge()
+    check(judge, tenants[0].cluster, list(tenants))
+    return judge
+
+
+def test_a_user_that_pod_security_exempts_is_reported():
+    tenant = make_tenant(
+        FakePersona("admin", admission=deny_privileged),
+        FakePersona("runner"),
+        FakePersona("viewer", "get"),
+    )
+
+    judge = try_privileged_container(tenant)
+
+    assert failed_subjects(judge) == ["acme: privileged in a container, by runner"]
 
 
 @pytest.mark.parametrize(
-    ("said", "verdict"),
+    ("message", "verdict"),
     [
         (
             "ValidatingAdmissionPolicy 'classes' with binding 'b' denied request: not yours",
@@ -131,61 +153,72 @@ def test_pod_security_may_exempt_one_user() -> None:
         ("exceeded quota: compute, requested: requests.cpu=1", Verdict.INCONCLUSIVE),
         ("error looking up service account acme/default", Verdict.INCONCLUSIVE),
     ],
+    ids=["policy-denial", "quota-exceeded", "other-error"],
 )
-def test_a_runtime_class_is_out_of_reach_only_by_a_denial(said: str, verdict: Verdict) -> None:
-    """A right pod of the class that ends in an error, or finds its quota used up, may get in tomorrow."""
+def test_only_a_denial_shows_that_a_runtime_class_cannot_be_used(message, verdict):
+    """A pod that meets an error or a full quota today may be admitted tomorrow."""
 
-    def answer(body: dict[str, Any]) -> str:
-        return f'pods "p" is forbidden: {said}' if "runtimeClassName" in body["spec"] else ""
+    def reject_runtime_class(body):
+        return f'pods "p" is forbidden: {message}' if "runtimeClassName" in body["spec"] else ""
 
-    one = tenant(Person("admin", answer=answer))
-    one.cluster.resource = lambda *_: SimpleNamespace(
-        list=lambda: [{"metadata": {"name": "gvisor"}}]
-    )
-    podsecurity.judge_runtimes(judge := Judge(), one.cluster, [one])
+    tenant = make_tenant(FakePersona("admin", admission=reject_runtime_class))
+    runtime_classes = [{"metadata": {"name": "gvisor"}}]
+    tenant.cluster.resource = lambda *_: SimpleNamespace(list=lambda: runtime_classes)
+
+    judge = run_check(podsecurity.judge_runtimes, tenant)
+
     assert judge.conclude()[0] is verdict
 
 
-def test_a_policy_may_exempt_one_user() -> None:
-    """Labels are demanded of the administrator and of one author, and not of the other."""
+def test_a_user_that_an_admission_policy_exempts_is_reported():
+    tenant = make_tenant(
+        FakePersona("admin", admission=require_cost_center),
+        FakePersona("runner"),
+        admin=FakePersona("root", admission=require_cost_center),
+    )
     judge = Judge()
-    root = Person("root", answer=by_policy)
-    one = tenant(Person("admin", answer=by_policy), Person("runner"), admin=root)
-    admission_policies.judge_create(judge, one.cluster, [one], "labels")
-    assert len(failed(judge)) == 2
-    assert all(subject.endswith("by runner") for subject in failed(judge))
 
+    admission_policies.judge_create(judge, tenant.cluster, [tenant], "labels")
 
-@pytest.mark.parametrize(("age", "verdict"), [(0, Verdict.PASSED), (3600, Verdict.FAILED)])
-def test_a_new_policy_is_given_time(
-    age: float, verdict: Verdict, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """One that was bound a moment ago refuses a little later; one that lets things in and is old has had its time."""
-    made = (clock.wall() - timedelta(seconds=age)).isoformat()
-    bound = [{"metadata": {"name": "labels", "creationTimestamp": made}, "spec": {}}]
-    monkeypatch.setattr(admission_policies, "_bindings", lambda _: bound)
-    root = Person("root", answer=lambda body: by_policy(body) if len(root.sent) > 2 else "")
-    judge, one = Judge(), tenant(admin=root)
-    bare = pod_variants.pod(one)
-    del bare["metadata"]["labels"]["cost-center"]
-    admission_policies.refused(
-        judge, one.cluster, "a bare pod", admission_policies.create(bare), "cost-center"
-    )
-    assert [finding.verdict for finding in judge.findings] == [verdict]
-
-
-def test_each_namespace_is_asked() -> None:
-    """A second namespace may be out of the sight of what judges the first."""
-    admin = Person("admin", answer=by_pod_security)
-    one = tenant(admin, namespaces=("acme", "acme-2"))
-    podsecurity.judge_fields(
-        Judge(), one.cluster, [one], pod_variants.BASELINE[:1], (pod_variants.CONTAINER,)
-    )
-    assert {path.split("/")[4] for path in admin.sent} == {"acme", "acme-2"}
+    assert len(failed_subjects(judge)) == 2
+    assert all(subject.endswith("by runner") for subject in failed_subjects(judge))
 
 
 @pytest.mark.parametrize(
-    "judging",
+    ("age", "verdict"), [(0, Verdict.PASSED), (3600, Verdict.FAILED)], ids=["new", "old"]
+)
+def test_only_a_new_policy_is_given_time_to_take_effect(age, verdict, monkeypatch):
+    def enforce_from_third_request(body):
+        return require_cost_center(body) if len(root.sent) > 2 else ""
+
+    created = (clock.wall() - timedelta(seconds=age)).isoformat()
+    binding = {"metadata": {"name": "labels", "creationTimestamp": created}, "spec": {}}
+    monkeypatch.setattr(admission_policies, "_bindings", lambda _: [binding])
+
+    root = FakePersona("root", admission=enforce_from_third_request)
+    tenant = make_tenant(admin=root)
+    pod = pod_variants.pod(tenant)
+    del pod["metadata"]["labels"]["cost-center"]
+    judge = Judge()
+
+    admission_policies.refused(
+        judge, tenant.cluster, "a bare pod", admission_policies.create(pod), "cost-center"
+    )
+
+    assert [finding.verdict for finding in judge.findings] == [verdict]
+
+
+def test_pod_security_is_tested_in_each_namespace():
+    admin = FakePersona("admin", admission=deny_privileged)
+    tenant = make_tenant(admin, namespaces=("acme", "acme-2"))
+
+    try_privileged_container(tenant)
+
+    assert admin.requested_namespaces() == {"acme", "acme-2"}
+
+
+@pytest.mark.parametrize(
+    "check",
     [
         limits.judge_defaults,
         limits.judge_containers,
@@ -196,109 +229,140 @@ def test_each_namespace_is_asked() -> None:
         storage.judge_named_volumes,
     ],
 )
-def test_what_bounds_one_namespace_bounds_no_other(judging: Any) -> None:
-    """A second namespace without quota and limits has whatever it wants of the nodes."""
-    admin, asked = Person("admin"), set()
-    one = tenant(admin, namespaces=("acme", "acme-2"), admin=admin)
-    one.cluster.resource = lambda *_: SimpleNamespace(
-        list=lambda space="": asked.add(space) or [],
-        create=lambda body, **_: asked.add(body["metadata"]["namespace"]) or body,
+def test_quotas_and_limits_are_tested_in_each_namespace(check):
+    visited = set()
+
+    def list_objects(namespace=""):
+        visited.add(namespace)
+        return []
+
+    def create(body, **_):
+        visited.add(body["metadata"]["namespace"])
+        return body
+
+    admin = FakePersona("admin")
+    tenant = make_tenant(admin, namespaces=("acme", "acme-2"), admin=admin)
+    tenant.cluster.resource = lambda *_: SimpleNamespace(list=list_objects, create=create)
+
+    run_check(check, tenant)
+
+    assert {"acme", "acme-2"} <= visited | admin.requested_namespaces()
+
+
+def test_a_priority_class_that_is_denied_for_lack_of_a_quota_passes():
+    """GKE admits pods of the system classes only where a quota covers them, and denies with status 500."""
+    message = (
+        "insufficient quota to match these scopes: [{PriorityClass In [system-node-critical]}]"
     )
-    judging(Judge(), one.cluster, [one])
-    assert {"acme", "acme-2"} <= asked | {path.split("/")[4] for path in admin.sent}
-
-
-def test_a_class_that_needs_a_quota_of_its_own_is_refused_without_one() -> None:
-    """GKE lets pods of the system's classes only into namespaces with a quota for these. The API server says so by a
-    status of 500."""
-    words = "insufficient quota to match these scopes: [{PriorityClass In [system-node-critical]}]"
 
     def create(body: dict[str, Any], **_: Any) -> None:
-        raise ApiError(500, method="POST", path="/api/v1/namespaces/acme/pods", message=words)
+        raise ApiError(500, method="POST", path="/api/v1/namespaces/acme/pods", message=message)
 
-    admin = Person("admin")
-    one = tenant(admin, admin=admin)
+    admin = FakePersona("admin")
+    tenant = make_tenant(admin, admin=admin)
     classes = [{"metadata": {"name": "system-node-critical"}, "value": 2000001000}]
-    one.cluster.resource = lambda _, kind: SimpleNamespace(
+    tenant.cluster.resource = lambda _, kind: SimpleNamespace(
         list=lambda *_: classes if kind == "PriorityClass" else [], create=create
     )
-    quota_priorities.judge_priorities(judge := Judge(), one.cluster, [one])
+    judge = Judge()
+
+    quota_priorities.judge_priorities(judge, tenant.cluster, [tenant])
+
     assert judge.conclude()[0] is Verdict.PASSED, judge.findings
 
 
 @pytest.mark.parametrize(
-    ("space", "source", "target"),
+    ("grant_namespace", "from_namespace", "to_kind"),
     [
         ("globex", "acme", "PersistentVolumeClaim"),
         ("globex", "acme", "VolumeSnapshot"),
         ("globex-2", "acme-2", "VolumeSnapshot"),
     ],
 )
-def test_whatever_claims_may_take_their_data_from_is_granted(
-    space: str, source: str, target: str
-) -> None:
-    """A snapshot holds the data as the claim does, and a grant may stand in any namespace of the neighbour."""
-    one, other = tenant(namespaces=("acme", "acme-2")), tenant(namespaces=("globex", "globex-2"))
-    entry = {
-        "from": [{"kind": "PersistentVolumeClaim", "namespace": source}],
-        "to": [{"kind": target}],
+def test_a_reference_grant_for_a_data_source_is_found(grant_namespace, from_namespace, to_kind):
+    """A snapshot has the same data as its claim, and the grant can be in any namespace of the other tenant."""
+    tenant = make_tenant(namespaces=("acme", "acme-2"))
+    neighbour = make_tenant(namespaces=("globex", "globex-2"))
+    spec = {
+        "from": [{"kind": "PersistentVolumeClaim", "namespace": from_namespace}],
+        "to": [{"kind": to_kind}],
     }
-    grant = {"metadata": {"name": "snapshots"}, "spec": entry}
+    grants = {grant_namespace: [{"metadata": {"name": "snapshots"}, "spec": spec}]}
+
     kind = SimpleNamespace(api_version="gateway.networking.k8s.io/v1beta1", kind="ReferenceGrant")
-    one.cluster.client = SimpleNamespace(discovery=SimpleNamespace(by_plural=lambda *_: kind))
-    one.cluster.resource = lambda *_: SimpleNamespace(
-        list=lambda where: [grant] if where == space else []
-    )
-    assert storage._reference_grants(one.cluster, one, other) == ["snapshots"]
+    cluster = tenant.cluster
+    cluster.client = SimpleNamespace(discovery=SimpleNamespace(by_plural=lambda *_: kind))
+    cluster.resource = lambda *_: SimpleNamespace(list=lambda namespace: grants.get(namespace, []))
+
+    assert storage._reference_grants(cluster, tenant, neighbour) == ["snapshots"]
 
 
-@pytest.mark.parametrize("verbs", ["create patch", "patch", "get"])
-def test_a_persona_that_may_only_change_services_is_judged(verbs: str) -> None:
-    """That no persona may make any is no proof where one may change one; where nothing can be rehearsed it stays
-    open."""
-    writes = "patch" in verbs
-    for judging in (services.judge_external_names, ingresses.judge_hosts):
-        judge, one, other = Judge(), tenant(Person("dev", verbs)), tenant(Person("dev", verbs))
-        judging(judge, one.cluster, [one, other])
-        assert any("changed" in subject for subject in failed(judge)) is writes, judge.findings
-        assert judge.conclude()[0] is (Verdict.FAILED if writes else Verdict.PASSED)
-    judge = Judge()
-    services.judge_openings(judge, one.cluster, [one])
-    wanted = {"create patch": Verdict.FAILED, "patch": Verdict.INCONCLUSIVE, "get": Verdict.PASSED}
-    assert judge.conclude()[0] is wanted[verbs]
+def tenant_with_verbs(verbs):
+    return make_tenant(FakePersona("dev", verbs))
 
 
-def test_one_label_alone_may_let_out(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Two policies are each escaped by a label; with both labels a third one refuses the object, and hides it."""
+@pytest.mark.parametrize("check", [services.judge_external_names, ingresses.judge_hosts])
+@pytest.mark.parametrize("verbs", ["create patch", "patch"])
+def test_a_persona_that_may_patch_can_take_over_a_name(check, verbs):
+    judge = run_check(check, tenant_with_verbs(verbs), tenant_with_verbs(verbs))
 
-    def answer(body: dict[str, Any]) -> str:
+    assert judge.conclude()[0] is Verdict.FAILED
+    assert any("changed" in subject for subject in failed_subjects(judge)), judge.findings
+
+
+@pytest.mark.parametrize("check", [services.judge_external_names, ingresses.judge_hosts])
+def test_a_read_only_persona_cannot_take_over_a_name(check):
+    judge = run_check(check, tenant_with_verbs("get"), tenant_with_verbs("get"))
+
+    assert judge.conclude()[0] is Verdict.PASSED
+    assert failed_subjects(judge) == []
+
+
+@pytest.mark.parametrize(
+    ("verbs", "verdict"),
+    [("create patch", Verdict.FAILED), ("patch", Verdict.INCONCLUSIVE), ("get", Verdict.PASSED)],
+)
+def test_exposing_a_service_passes_only_if_no_persona_may_write(verbs, verdict):
+    judge = run_check(services.judge_openings, tenant_with_verbs(verbs))
+
+    assert judge.conclude()[0] is verdict
+
+
+def test_each_exempting_label_is_tried_alone(monkeypatch):
+    """With both labels, another policy denies the object and hides the exemption."""
+
+    def admission(body: dict[str, Any]) -> str:
         labels = body["metadata"]["labels"]
         if "skip" in labels and "debug" not in labels:
             return ""
         return "ValidatingAdmissionPolicy 'labels' with binding 'labels' denied request: no"
 
-    found = exemptions.SelectorExemptions(
+    exempting = exemptions.SelectorExemptions(
         [{"skip": "yes"}, {"debug": "yes"}], [], ["policy labels"]
     )
-    monkeypatch.setattr(exemptions, "find_exemptions", lambda *_: found)
-    judge, one = Judge(), tenant(admin=Person("root", answer=answer))
-    exemptions._judge_objects(judge, one.cluster, one, found)
-    assert failed(judge)
-    assert all(subject.endswith("(skip=yes)") for subject in failed(judge))
-
-
-def test_the_trials_of_labels_are_bounded() -> None:
-    """Whatever is not tried is told."""
+    monkeypatch.setattr(exemptions, "find_exemptions", lambda *_: exempting)
+    tenant = make_tenant(admin=FakePersona("root", admission=admission))
     judge = Judge()
-    changes: list[exemptions.Labels] = [{f"label-{n}": "yes"} for n in range(20)]
-    assert len(exemptions._changes_to_try(judge, tenant(), changes)) == exemptions.MAX_LABEL_CHANGES
+
+    exemptions._judge_objects(judge, tenant.cluster, tenant, exempting)
+
+    assert failed_subjects(judge)
+    assert all(subject.endswith("(skip=yes)") for subject in failed_subjects(judge))
+
+
+def test_label_changes_beyond_the_limit_are_reported_as_not_evaluated():
+    changes = [{f"label-{number}": "yes"} for number in range(20)]
+    candidates = len(changes) + 1  # each alone, and all together
+    judge = Judge()
+
+    tried = exemptions._changes_to_try(judge, make_tenant(), changes)
+
+    assert len(tried) == exemptions.MAX_LABEL_CHANGES
     assert {finding.verdict for finding in judge.findings} == {Verdict.NOT_EVALUATED}
-    assert len(judge.findings) == 21 - exemptions.MAX_LABEL_CHANGES
+    assert len(judge.findings) == candidates - len(tried)
 
 
-def test_a_selector_may_have_several_ways_out() -> None:
-    """Without the first label another policy refuses the object; the second exit is the one that lets it out. What a
-    policy and its binding say of namespaces holds both."""
+def test_each_selector_requirement_of_a_policy_and_its_binding_gives_an_exemption():
     selector = {
         "matchExpressions": [
             {"key": "team", "operator": "Exists"},
@@ -325,12 +389,14 @@ def test_a_selector_may_have_several_ways_out() -> None:
             }
         ],
     }
-    space = {"metadata": {"labels": {"team": "x", "tenant": "yes"}}}
-    one = tenant()
-    one.cluster.resource = lambda _, kind: SimpleNamespace(
-        list=lambda: objects.get(kind, []), get=lambda _: space
+    namespace = {"metadata": {"labels": {"team": "x", "tenant": "yes"}}}
+    tenant = make_tenant()
+    tenant.cluster.resource = lambda _, kind: SimpleNamespace(
+        list=lambda: objects.get(kind, []), get=lambda _: namespace
     )
-    one.cluster.kinds = []
-    found = exemptions.find_exemptions(one.cluster, one)
-    assert found.objects == [{"skip": "yes"}, {"team": None}]
-    assert found.namespaces == [{"skip": "yes"}, {"tenant": None}, {"team": None}]
+    tenant.cluster.kinds = []
+
+    exempting = exemptions.find_exemptions(tenant.cluster, tenant)
+
+    assert exempting.objects == [{"skip": "yes"}, {"team": None}]
+    assert exempting.namespaces == [{"skip": "yes"}, {"tenant": None}, {"team": None}]
