@@ -30,11 +30,15 @@ from tests.beside import unreachable_url
 ROOT = Path(__file__).parents[3]
 
 
+def isolate(monkeypatch, folder):
+    monkeypatch.setenv("K8SHA_STATE", str(folder / "state"))
+    monkeypatch.setenv("KUBECONFIG", str(folder / "test-kubeconfig"))
+    monkeypatch.chdir(folder)
+
+
 @pytest.fixture(autouse=True)
 def isolated_folders(tmp_path, monkeypatch):
-    monkeypatch.setenv("K8SHA_STATE", str(tmp_path / "state"))
-    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "test-kubeconfig"))
-    monkeypatch.chdir(tmp_path)
+    isolate(monkeypatch, tmp_path)
 
 
 def k8sha(arguments, *unsplit):
@@ -374,8 +378,10 @@ class TestSchema:
 
 
 @pytest.fixture(scope="module")
-def catalog():
-    return json.loads(k8sha("catalog --json").stdout)
+def catalog(tmp_path_factory):
+    with pytest.MonkeyPatch.context() as monkeypatch:
+        isolate(monkeypatch, tmp_path_factory.mktemp("catalog"))
+        return json.loads(k8sha("catalog --json").stdout)
 
 
 class TestCatalog:

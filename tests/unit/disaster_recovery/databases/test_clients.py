@@ -88,15 +88,19 @@ class TestEndpointDiscovery:
     @pytest.mark.parametrize(
         "upstream",
         [
-            "orders-ro",
             "orders-archive",
             "orders-2",
             "orders.billing.svc",
             "orders.shop.example.com",
         ],
     )
-    def test_ignores_a_pooler_with_another_upstream(self, world, database, upstream):
+    def test_ignores_a_pooler_of_another_database(self, world, database, upstream):
         add_pooler(world, "other", upstream)
+
+        assert hosts_of(database) == ["orders-rw.shop.svc", "pool.shop.svc"]
+
+    def test_ignores_a_pooler_whose_name_marks_it_read_only(self, world, database):
+        add_pooler(world, "pool-ro", "orders-ro")
 
         assert hosts_of(database) == ["orders-rw.shop.svc", "pool.shop.svc"]
 
