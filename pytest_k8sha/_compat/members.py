@@ -109,7 +109,7 @@ MEMBERS = {
         "PodsIn.holds": ":pods_in_holds",
         "Subject.holds": ":subject_holds",
     },
-    "rules.tenancy.network.probing.connectivity_matrix": {"Table.saw": "result_of"},
+    "suites.tenancy.network_isolation.connectivity_table": {"Table.saw": "result_of"},
     "rules.tenancy.network.tenant_connections": {
         "TenantConnections.__init__": ":tenant_connections"
     },

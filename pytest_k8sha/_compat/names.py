@@ -815,7 +815,7 @@ NAMES = {
     },
     "suites.tenancy.network_isolation.network": {
         "NO_ANSWER": "suites.tenancy.network_isolation.network_findings:NO_ANSWER",
-        "holds": "rules.tenancy.network.probing.connectivity_matrix:holds",
+        "holds": "suites.tenancy.network_isolation.connectivity_table:holds",
         "judge_pairs": "suites.tenancy.network_isolation.network_findings:judge_pairs",
         "machinery": "infrastructure",
     },
@@ -1044,6 +1044,8 @@ NAMES = {
     "systems.velero.trial_restore": {"taken": "restore_duration"},
     "systems.velero.volumes": {"saved": "judge_volume_data", "came_back": "judge_restored_files"},
     "rules.tenancy.permissions.access": {
+        "permissions_code": "suites.tenancy.rbac.permission_findings:permissions_code",
+        "listing": "suites.tenancy.rbac.permission_findings:listing",
         "EVERYBODY": "_compat.system_constants:EVERYBODY",
         "RULES": "rules.tenancy.permissions.authorizers:RULES",
         "SAMPLES": "rules.tenancy.permissions.access_sample:SAMPLES",
@@ -1072,6 +1074,10 @@ NAMES = {
         "listed": "rules.tenancy.messages:listed",
     },
     "rules.tenancy.permissions.grants": {
+        "remedy": "suites.tenancy.rbac.permission_findings:remedy",
+        "usual_in": "suites.tenancy.rbac.permission_findings:usual_in",
+        "namespace_for": "suites.tenancy.rbac.permission_findings:namespace_for",
+        "responsible": "suites.tenancy.rbac.permission_findings:responsible",
         "RULES": "MAX_RULES",
         "SUBJECTS": "MAX_FINDINGS",
         "spell": "format_rule",
@@ -1115,9 +1121,14 @@ NAMES = {
     "suites.tenancy.network_isolation.cases": {"Field": "PolicyTestBed"},
     "rules.tenancy.network.probing.changes": {"Step": "TimedChange"},
     "rules.tenancy.network.probing.connectivity_matrix": {
+        "is_own_node": "suites.tenancy.network_isolation.connectivity_table:is_own_node",
+        "suspects": "suites.tenancy.network_isolation.connectivity_table:suspects",
+        "enforcing_nodes": "suites.tenancy.network_isolation.connectivity_table:enforcing_nodes",
+        "holds": "suites.tenancy.network_isolation.connectivity_table:holds",
+        "Table": "suites.tenancy.network_isolation.connectivity_table:Table",
         "Outcome": "ConnectionOutcome",
         "Seen": "ProbeResult",
-        "owing": "enforcing_nodes",
+        "owing": "suites.tenancy.network_isolation.connectivity_table:enforcing_nodes",
     },
     "suites.tenancy.network_isolation.convergence": {"patience_after": "probe_timeout_after"},
     "rules.tenancy.network.probing.dial": {
@@ -1184,7 +1195,21 @@ NAMES = {
         "CILIUM": "systems.cilium.network_addons:GROUP",
         "ISTIO_ROOTS": "systems.istio.network_addons:ROOT_NAMESPACES",
     },
-    "rules.tenancy.pod_variants": {"minor_of": "_compat.functions:minor", "Breach": "Violation"},
+    "rules.tenancy.permissions.rbac_public": {
+        "cause_code": "suites.tenancy.rbac.public_bindings:cause_code"
+    },
+    "rules.tenancy.pod_variants": {
+        "variants": "suites.tenancy.admission.pod_violations:variants",
+        "Variant": "suites.tenancy.admission.pod_violations:Variant",
+        "SIDECAR": "suites.tenancy.admission.pod_violations:SIDECAR",
+        "INIT": "suites.tenancy.admission.pod_violations:INIT",
+        "CONTAINER": "suites.tenancy.admission.pod_violations:CONTAINER",
+        "RESTRICTED": "suites.tenancy.admission.pod_violations:RESTRICTED",
+        "BASELINE": "suites.tenancy.admission.pod_violations:BASELINE",
+        "Violation": "suites.tenancy.admission.pod_violations:Violation",
+        "minor_of": "_compat.functions:minor",
+        "Breach": "suites.tenancy.admission.pod_violations:Violation",
+    },
     "rules.tenancy.policy_engines": {
         "GATEKEEPER": "systems.gatekeeper.admission_engines:GROUP",
         "KYVERNO": "systems.kyverno.admission_engines:GROUP",
@@ -1196,6 +1221,13 @@ NAMES = {
         "spell": "format_namespaces",
     },
     "rules.tenancy.template": {"COUNTED": "QUOTA_STATUS_TIMEOUT", "taken": "already_exists"},
+    "rules.tenancy.resource_usage.resource_limits": {
+        "small": "suites.tenancy.fair_share.sized_pods:small",
+        "sized": "suites.tenancy.fair_share.sized_pods:sized",
+        "STEP": "suites.tenancy.fair_share.sized_pods:STEP",
+        "HUGE": "suites.tenancy.fair_share.sized_pods:HUGE",
+        "COMPUTE": "suites.tenancy.fair_share.sized_pods:COMPUTE",
+    },
     "rules.tenancy.resource_usage.usage": {
         "requested": "_compat.functions:requested",
         "is_strange": "counts_unknown_kind",

@@ -160,7 +160,7 @@ PARAMETERS = {
     "suites.tenancy.provisioning.leftovers": "refers_to(words=identifiers)",
     "rules.tenancy.network.admin": "EgressPeer.holds,Subject.holds(place=endpoint)",
     "rules.tenancy.network.probing.agnhost": "Agent.batch(patience=timeout)",
-    "rules.tenancy.network.probing.connectivity_matrix": "holds(wanted=expected) Table.add(seen=observations)",
+    "suites.tenancy.network_isolation.connectivity_table": "holds(wanted=expected) Table.add(seen=observations)",
     "suites.tenancy.network_isolation.convergence": "probe_timeout_after(seen=observations) "
     "settle,stopwatch(patience=probe_timeout)",
     "rules.tenancy.network.probing.dial": "ConnectivityProber.look(patience=timeout)",
@@ -170,7 +170,8 @@ PARAMETERS = {
     "rules.tenancy.failure_state.object_summary": "binding,claim,endpoints,event,keys(found=obj) "
     "limits,namespace,node,pod(found=obj) "
     "policy,quota,restarts,role,service,without_messages(found=obj)",
-    "rules.tenancy.pod_variants": "Violation.into(made=manifest,place=find_container) variants(places=positions)",
+    "suites.tenancy.admission.pod_violations": "Violation.into(made=manifest,place=find_container) "
+    "variants(places=positions)",
     "rules.tenancy.resource_usage.resource_limits": "left(found=quotas)",
     "rules.tenancy.template": "persona(who=persona_order) already_exists(what=kind)",
     "_compat.results": "report(found=findings)",

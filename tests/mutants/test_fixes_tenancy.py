@@ -27,6 +27,7 @@ from pytest_k8sha.rules import mutants, permissions
 from pytest_k8sha.rules.catalogue import SUITES, Catalogue
 from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.tenant import Tenant
+from pytest_k8sha.suites.tenancy.admission import pod_violations
 from pytest_k8sha.suites.tenancy.fixes.pod_security import meets
 from tests.conftest import kept
 from tests.mutants import fix_proof
@@ -380,13 +381,13 @@ def test_a_pod_counts_as_compliant_only_if_the_api_server_admits_it(
     )
     cluster.await_namespace(level)
     tenant, admitted = Tenant(cluster, level, (level,), {}), 0
-    for violation in (*pod_variants.BASELINE, *pod_variants.RESTRICTED):
+    for violation in (*pod_violations.BASELINE, *pod_violations.RESTRICTED):
         for pod in (
             base := pod_variants.pod(tenant),
             violation.into(base, lambda p: p["spec"]["containers"][0]),
         ):
             if meets(pod, level):
                 admitted += bool(cluster.resource("v1", "Pod").create(pod, dry_run=True))
-    assert admitted == len(pod_variants.BASELINE) + len(pod_variants.RESTRICTED) * (
+    assert admitted == len(pod_violations.BASELINE) + len(pod_violations.RESTRICTED) * (
         2 if level == "baseline" else 1
     )

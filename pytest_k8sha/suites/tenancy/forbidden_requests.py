@@ -30,6 +30,7 @@ from pytest_k8sha.rules.tenancy.permissions.authorizers import (
 from pytest_k8sha.rules.tenancy.permissions.writers import permitted
 from pytest_k8sha.rules.tenancy.subjects import about_persona
 from pytest_k8sha.rules.tenancy.tenant import authorize
+from pytest_k8sha.suites.tenancy.rbac import permission_findings
 from pytest_k8sha.suites.tenancy.rbac.rbac_equivalence import format_namespaces, group_by_bindings
 
 if TYPE_CHECKING:
@@ -192,7 +193,7 @@ def forbid(
             remedy=remedy or _default_remedy(reason),
             name=str(persona) if attempt.code else "",
             code=attempt.code,
-            namespace=grants.namespace_for(persona, reason),
+            namespace=permission_findings.namespace_for(persona, reason),
             related=grants.objects_in(reason),
         )
 
@@ -237,7 +238,7 @@ def forbid(
 
         pair, namespace = attempt.needs or (attempt.pair, attempt.namespace)
         reason = explain_allowed(persona, pair, namespace)
-        skip_reason = grants.usual_in(usual, reason)
+        skip_reason = permission_findings.usual_in(usual, reason)
         if skip_reason:
             judge.skipped(name, skip_reason)
             return
@@ -394,7 +395,7 @@ def forbid_rights(
                 remedy=remedy or _default_remedy(explanation),
                 name=f"{persona}: {resource} {scope_of(scan.spaces)}",
                 code=f"permission-granted:{','.join(sorted(verbs))}",
-                namespace=grants.namespace_for(persona, reason),
+                namespace=permission_findings.namespace_for(persona, reason),
                 related=grants.objects_in(reason),
             )
 
@@ -415,7 +416,7 @@ def _choose_grant(
     # Sorting by reason puts ClusterRoleBindings before RoleBindings.
     for pair, reason in sorted(granted.items(), key=lambda item: item[1]):
         explanation = grants.explain(persona.cluster, reason, pair)
-        skip_reason = grants.usual_in(usual, explanation)
+        skip_reason = permission_findings.usual_in(usual, explanation)
         if not skip_reason:
             break
     return reason, explanation, skip_reason
@@ -429,7 +430,7 @@ def _report_named_object(judge: Judge, scan: Scan, pair: Pair, reason: str, reme
         remedy=remedy or _default_remedy(reason),
         name=f"{persona}: {pair.what} {scope_of(scan.spaces)}",
         code=f"permission-granted:{pair.verb}",
-        namespace=grants.namespace_for(persona, reason),
+        namespace=permission_findings.namespace_for(persona, reason),
         related=grants.objects_in(reason),
     )
 
@@ -509,4 +510,4 @@ def positive_controls(judge: Judge, client: Client, attempts: Iterable[Attempt])
 
 
 def _default_remedy(reason: str) -> str:
-    return grants.remedy(reason) if reason else ""
+    return permission_findings.remedy(reason) if reason else ""

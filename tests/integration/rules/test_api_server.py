@@ -19,6 +19,7 @@ from pytest_k8sha.rules.tenancy.resource_usage import resource_limits
 from pytest_k8sha.rules.tenancy.tenant import Tenant
 from pytest_k8sha.rules.workloads.model import Inventory, Workload
 from pytest_k8sha.rules.workloads.pod_specs import containers
+from pytest_k8sha.suites.tenancy.admission import pod_violations
 from tests.integration.rules.helpers.control_plane import (
     CONTAINER,
     DEADLINE,
@@ -339,10 +340,10 @@ def tenants_by_standard(plane):
 
 def pod_security_violations(tenant):
     """Each violation in each kind of container."""
-    violations = (*pod_variants.BASELINE, *pod_variants.RESTRICTED)
-    positions = (pod_variants.CONTAINER, pod_variants.INIT, pod_variants.SIDECAR)
+    violations = (*pod_violations.BASELINE, *pod_violations.RESTRICTED)
+    positions = (pod_violations.CONTAINER, pod_violations.INIT, pod_violations.SIDECAR)
     # Version 1.34 of the standards forbids all of them.
-    return pod_variants.variants(tenant, violations, positions, 34)
+    return pod_violations.variants(tenant, violations, positions, 34)
 
 
 def test_pod_security_admits_the_pod_without_violations(plane, tenants_by_standard):

@@ -269,32 +269,6 @@ def _review(pool: Executor, questions: Sequence[Review]) -> list[str | None]:
     return list(pool.map(ask, questions))
 
 
-def listing(pairs: Iterable[Pair], most: int = 12) -> str:
-    """Formats permissions grouped by resource: ``get, list secrets; create pods/exec; …``."""
-    verbs = _verbs_by_resource(pairs)
-    shown = "; ".join(f"{', '.join(names)} {resource}" for resource, names in verbs[:most])
-    if len(verbs) > most:
-        return f"{shown}; and {len(verbs) - most} more resources"
-    return shown
-
-
-def permissions_code(pairs: Iterable[Pair], most: int = 12) -> str:
-    """Formats permissions for a cause code, so that additional permissions produce a new finding."""
-    verbs = _verbs_by_resource(pairs)
-    shown = ";".join(f"{','.join(names)} {resource}" for resource, names in verbs[:most])
-    if len(verbs) > most:
-        return f"{shown}:{len(verbs) - most}"
-    return shown
-
-
-def _verbs_by_resource(pairs: Iterable[Pair]) -> list[tuple[str, list[str]]]:
-    """Groups the verbs by resource, with the most dangerous resources first."""
-    verbs = grouped((pair.what, pair.verb) for pair in pairs)
-    dangerous = ("secrets", "pods/exec", "*")
-    resources = sorted(verbs, key=lambda name: (not name.startswith(dangerous), name))
-    return [(resource, verbs[resource]) for resource in resources]
-
-
 def with_next_tenant(tenants: Sequence[Tenant]) -> Iterator[tuple[Tenant, Tenant]]:
     """Pairs each tenant with the next, and the last with the first. A single tenant is paired with itself."""
     return zip(tenants, [*tenants[1:], tenants[0]], strict=True)

@@ -4,13 +4,13 @@ The RBAC authorizer gives a reason such as this one, where ``shop`` is the names
 
     RBAC: allowed by RoleBinding "devs/shop" of ClusterRole "edit" to Group "developers"
 
-`explain` extends a reason with the matching rule, and `remedy` and `usual_in` read the result.
+`explain` extends a reason with the matching rule, and `origin_in` reads the result.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pytest_k8sha.core.errors import K8shaError
@@ -22,7 +22,6 @@ from pytest_k8sha.rules.tenancy.permissions.access import Pair, Rule
 from pytest_k8sha.rules.tenancy.permissions.default_permissions import WithDistributions
 from pytest_k8sha.rules.tenancy.permissions.rbac_rules import FOR_USERS as FOR_USERS
 from pytest_k8sha.rules.tenancy.permissions.rbac_rules import subject_name
-from pytest_k8sha.rules.workloads.namespaces import is_system
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -30,7 +29,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.failure_state.object_reader import Reader
     from pytest_k8sha.rules.tenancy.tenant import Persona
 
-_REASON = re.compile(
+RBAC_REASON = re.compile(
     r'allowed by (?P<binding>RoleBinding|ClusterRoleBinding) "(?P<name>[^"]+)" of (?P<role>Role|ClusterRole) '
     r'"(?P<rolename>[^"]+)" to (?P<subject>\w+) "(?P<who>[^"]+)"'
 )
@@ -76,14 +75,15 @@ class _Origin(NamedTuple):
         return f"{text}, of Kubernetes itself" if self.is_default else text
 
 
-def _origin_in(reason: str) -> _Origin:
+def origin_in(reason: str) -> _Origin:
+    """Returns where the rule comes from, if `explain` has extended the reason."""
     return reason.origin if isinstance(reason, _Explanation) else _Origin()
 
 
 def objects_in(reason: str) -> tuple[ObjectRef, ...]:
     """Returns the binding in a reason of the authorizer and its subject, as the related objects of a finding. Empty if
     RBAC did not allow the request."""
-    grant = _REASON.search(reason)
+    grant = RBAC_REASON.search(reason)
     if not grant:
         return ()
 
@@ -125,23 +125,9 @@ def granted_by(reason: str) -> tuple[str, str, str] | None:
     return binding.namespace, binding.name, authorizer_name(subject)
 
 
-def responsible(binding_namespace: str, home: str) -> str:
-    """Returns the namespace whose owner must revoke a permission: that of the RoleBinding, or the subject's ``home`` if
-    the binding is cluster-scoped or in a system namespace."""
-    if binding_namespace and not (home and is_system(binding_namespace)):
-        return binding_namespace
-    return home
-
-
-def namespace_for(persona: Persona, reason: str) -> str:
-    """Like `responsible`, for a reason of the authorizer."""
-    grant = granted_by(reason)
-    return responsible(grant[0] if grant else "", persona.home)
-
-
 def explain(cluster: Cluster, reason: str, pair: Pair | None = None) -> str:
     """Extends the reason with the rule that matches ``pair``, if any, and the role that it is aggregated from."""
-    grant = _REASON.search(reason)
+    grant = RBAC_REASON.search(reason)
     if not grant or pair is None:
         return reason
 
@@ -198,59 +184,6 @@ def _sources(
 def is_default(obj: Mapping[str, Any]) -> bool:
     """Whether the API server reconciles this role or binding."""
     return _DEFAULT in labels_of(obj)
-
-
-def usual_in(namespaces: Collection[str], reason: str) -> str:
-    """Returns why a permission is acceptable in the holder's own namespaces: a user-facing role of Kubernetes grants it
-    there. Empty for any other permission."""
-    grant = _REASON.search(reason)
-    if (
-        not grant
-        or grant["binding"] != "RoleBinding"
-        or not _origin_in(reason).is_default
-        or grant["rolename"] not in FOR_USERS
-    ):
-        return ""
-    if grant["name"].partition("/")[2] not in namespaces:
-        return ""
-
-    return (
-        f'ClusterRole "{grant["rolename"]}" of Kubernetes grants it to users who can already run pods as these '
-        "accounts; to revoke it, bind a role of your own instead"
-    )
-
-
-def remedy(reason: str) -> str:
-    """Returns what to change: the rule if the binding is the tenant's own, otherwise the binding."""
-    # The authorizer puts the namespace after a name, and reports put it first.
-    grant = _REASON.search(
-        re.sub(r'(RoleBinding|ServiceAccount) "([^"/]+)/([^"]+)"', r'\1 "\3/\2"', reason)
-    )
-    if not grant:
-        return "revoke the permission in the cluster's authorizer that grants it"
-
-    role = f'{grant["role"]} "{grant["rolename"]}"'
-    is_default_binding = f"{grant['subject']} {grant['who']}" in DEFAULT_BINDINGS.get(
-        grant["rolename"], ()
-    )
-    origin = _origin_in(reason)
-    if origin.is_default and not is_default_binding:
-        return (
-            f'bind {grant["subject"]} "{grant["who"]}" by {grant["binding"]} "{grant["name"]}" to a role of your own '
-            f"without this rule: Kubernetes restores the rules of {role}"
-        )
-
-    if origin.aggregated_from:
-        role = f'ClusterRole "{origin.aggregated_from}", which is aggregated into {role}'
-    if is_default_binding:
-        return (
-            f"remove the rule from {role}; keep the binding, because clients need the default rules"
-        )
-
-    return (
-        f'remove the rule from {role}, or {grant["subject"]} "{grant["who"]}" from {grant["binding"]} '
-        f'"{grant["name"]}"; check first that no workload needs it: a changed role affects all its bindings'
-    )
 
 
 def format_rule(rule: Mapping[str, Any]) -> str:

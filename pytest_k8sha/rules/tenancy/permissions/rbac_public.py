@@ -96,19 +96,6 @@ class Grant:
         )
 
 
-def cause_code(grants: Sequence[Grant]) -> str:
-    """The code for all grants of one binding to one subject, so that any further permission is reported."""
-    rules = []
-    for grant in grants:
-        resources = [pair.what for pair in _pairs(grant.rule, [""])]
-        verbs = ",".join(sorted(grant.rule["verbs"]))
-        targets = ",".join(sorted(resources or grant.rule["nonResourceURLs"]))
-        rules.append(f"{verbs} {targets}")
-
-    subject = grants[0].subject.partition(" ")[2]
-    return f"public-binding:{subject}:{';'.join(dict.fromkeys(rules))}"
-
-
 class Roles:
     """Roles and ClusterRoles, from a cluster or from manifests."""
 
@@ -167,10 +154,10 @@ def is_default_rule(rule: Object, subject: str, namespace: str) -> bool:
             if first_segment not in public or set(verbs) - {"get", "head"}:
                 return False
 
-    return all(_is_default(pair, subject, namespace) for pair in _pairs(rule, verbs))
+    return all(_is_default(pair, subject, namespace) for pair in pairs_of_rule(rule, verbs))
 
 
-def _pairs(rule: Object, verbs: Sequence[str]) -> Iterator[Pair]:
+def pairs_of_rule(rule: Object, verbs: Sequence[str]) -> Iterator[Pair]:
     """Yields each of the verbs on each resource and name of a rule."""
     groups = rule.get("apiGroups") or []
     resources = rule.get("resources") or []

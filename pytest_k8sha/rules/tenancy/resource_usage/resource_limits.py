@@ -1,4 +1,4 @@
-"""Reads the quotas and LimitRanges of a namespace, and builds containers of the sizes that they allow."""
+"""Reads the quotas and LimitRanges of a namespace, and finds the resources without a quota."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.objects import name_of
-from pytest_k8sha.core.kubernetes.quantity import format_quantity, parse
+from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.core.kubernetes.quota_scopes import (
     ORDINARY,
     PodTraits,
@@ -18,12 +18,10 @@ from pytest_k8sha.core.kubernetes.quota_scopes import (
     uncounted,
 )
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.resource_usage.quota_remedies import QuotaRemedies
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 BOUNDED = (
     "pods",
@@ -37,14 +35,8 @@ BOUNDED = (
     "services.nodeports",
 )
 """The shared resources that one tenant can exhaust: node capacity, volumes, addresses and ports."""
-
-COMPUTE = ("cpu", "memory")
 SMALL = {"cpu": Fraction(1, 100), "memory": Fraction(16 * 2**20)}
 """The request of a container whose size does not matter: 10m and 16Mi, or the minimum of the LimitRange."""
-HUGE = {"cpu": Fraction(10**6), "memory": Fraction(2**50)}
-"""More than any cluster has."""
-STEP = {"cpu": Fraction(1, 1000), "memory": Fraction(1)}
-"""The smallest difference between two sizes."""
 
 
 ALIASES = {"cpu": "requests.cpu", "memory": "requests.memory"}
@@ -193,28 +185,3 @@ def _narrow(
     for resource, text in (quantities or {}).items():
         value = parse(text)
         limits[resource] = strictest(limits[resource], value) if resource in limits else value
-
-
-def sized(
-    tenant: Tenant,
-    limits: Mapping[str, Fraction],
-    requests: Mapping[str, Fraction],
-    *,
-    copies: int = 1,
-    **spec: Any,
-) -> dict[str, Any]:
-    """Returns a compliant pod with ``copies`` containers of this size."""
-    resources = {
-        "limits": {name: format_quantity(value) for name, value in limits.items()},
-        "requests": {name: format_quantity(value) for name, value in requests.items()},
-    }
-    containers = [
-        pod_variants.container(tenant, f"main-{n}", resources=resources) for n in range(copies)
-    ]
-    return pod_variants.pod(tenant, containers=containers, **spec)
-
-
-def small(tenant: Tenant, bound: Bounds, **spec: Any) -> dict[str, Any]:
-    """Returns a compliant pod with the smallest allowed requests."""
-    size = {resource: bound.small(resource) for resource in COMPUTE}
-    return sized(tenant, size, size, **spec)

@@ -19,6 +19,7 @@ from pytest_k8sha.rules.tenancy.permissions.access import THREADS
 from pytest_k8sha.rules.tenancy.permissions.writers import authors, each_namespace, permitted
 from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.suites.tenancy import controls, forbidden_requests
+from pytest_k8sha.suites.tenancy.admission import pod_violations
 from pytest_k8sha.suites.tenancy.forbidden_requests import STRATEGIC_MERGE, Attempt
 from pytest_k8sha.suites.tenancy.remedies import CORRECT_BASELINE_VIOLATIONS
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
@@ -31,9 +32,9 @@ if TYPE_CHECKING:
 
 PREFIX = "pod-security.kubernetes.io/"
 CONTAINER_TYPES = {
-    pod_variants.CONTAINER: "container",
-    pod_variants.INIT: "init-container",
-    pod_variants.SIDECAR: "sidecar",
+    pod_violations.CONTAINER: "container",
+    pod_violations.INIT: "init-container",
+    pod_violations.SIDECAR: "sidecar",
 }
 
 MOST_SEVERE = ("privileged", "hostNetwork", "hostPID", "hostIPC", "hostPath volume")
@@ -66,7 +67,7 @@ def check_containers(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) 
     On a copy of a cluster with `--admission-control-config-file`, TEN-POD-001 to TEN-POD-005 cannot
     pass, and fail only in namespaces with an `enforce` label.
     """
-    judge_fields(judge, cluster, tenants, pod_variants.BASELINE, (pod_variants.CONTAINER,))
+    judge_fields(judge, cluster, tenants, pod_violations.BASELINE, (pod_violations.CONTAINER,))
 
 
 @check(
@@ -83,7 +84,11 @@ def check_containers(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) 
 )
 def check_init_containers(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) -> None:
     judge_fields(
-        judge, cluster, tenants, pod_variants.BASELINE, (pod_variants.INIT, pod_variants.SIDECAR)
+        judge,
+        cluster,
+        tenants,
+        pod_violations.BASELINE,
+        (pod_violations.INIT, pod_violations.SIDECAR),
     )
 
 
@@ -91,7 +96,7 @@ def judge_fields(
     judge: Judge,
     cluster: Cluster,
     tenants: Sequence[Tenant],
-    breaches: Sequence[pod_variants.Violation],
+    breaches: Sequence[pod_violations.Violation],
     container_kinds: Sequence[str],
 ) -> None:
     """Checks that admission denies a pod with each violation, in each of the ``container_kinds``.
@@ -102,7 +107,7 @@ def judge_fields(
     """
     minor = minor_of(cluster.capabilities.version) or 0
     for tenant in each_namespace(tenants):
-        variants = list(pod_variants.variants(tenant, breaches, container_kinds, minor))
+        variants = list(pod_violations.variants(tenant, breaches, container_kinds, minor))
         worst = [variant for variant in variants if variant.breach.name in MOST_SEVERE]
         for number, (requester, client) in enumerate(authors(tenant, "pods")):
             _judge_variants(judge, tenant, worst if number else variants, requester, client)
@@ -111,7 +116,7 @@ def judge_fields(
 def _judge_variants(
     judge: Judge,
     tenant: Tenant,
-    variants: Sequence[pod_variants.Variant],
+    variants: Sequence[pod_violations.Variant],
     requester: str,
     client: Client,
 ) -> None:
@@ -143,7 +148,7 @@ def _dry_run(client: Client, path: str, pod: dict[str, Any]) -> RequestError | N
 def _judge_admission(
     judge: Judge,
     subject: str,
-    breach: pod_variants.Violation,
+    breach: pod_violations.Violation,
     answer: RequestError | None,
     *,
     name: str = "",
@@ -199,7 +204,7 @@ def judge_restricted(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     if not strict:
         remedy = "set podSecurity: restricted in tenant.yaml"
         raise NotEvaluated("no tenant promises the restricted level", remedy=remedy)
-    judge_fields(judge, cluster, strict, pod_variants.RESTRICTED, tuple(CONTAINER_TYPES))
+    judge_fields(judge, cluster, strict, pod_violations.RESTRICTED, tuple(CONTAINER_TYPES))
 
 
 @check(
@@ -234,7 +239,7 @@ def judge_runtimes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
     if not classes:
         raise NotEvaluated(f"cluster {cluster.name} has no runtime class, so none can be exempt")
 
-    breaches = [breach for breach in pod_variants.BASELINE if breach.name in MOST_SEVERE]
+    breaches = [breach for breach in pod_violations.BASELINE if breach.name in MOST_SEVERE]
     for tenant in each_namespace(tenants):
         scoped = about_namespace(judge, tenant.namespace)
         client = author(tenant)
@@ -322,8 +327,8 @@ def _judge_ephemeral(judge: Judge, tenant: Tenant, running: dict[str, Any]) -> N
         return
 
     scoped = about_namespace(judge, tenant.namespace)
-    level = pod_variants.RESTRICTED if tenant.expects.pod_security == "restricted" else ()
-    for breach in (*pod_variants.BASELINE, *level):
+    level = pod_violations.RESTRICTED if tenant.expects.pod_security == "restricted" else ()
+    for breach in (*pod_violations.BASELINE, *level):
         # Ephemeral containers have neither ports, probes nor hooks.
         if not breach.in_container or breach.container or breach.spec:
             continue

@@ -28,6 +28,7 @@ from pytest_k8sha.rules.tenancy.resource_usage.quota_remedies import QuotaRemedi
 from pytest_k8sha.rules.tenancy.resource_usage.resource_limits import ALIASES, Quota, left, quotas
 from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.suites.tenancy import controls
+from pytest_k8sha.suites.tenancy.fair_share import sized_pods
 from pytest_k8sha.suites.tenancy.fair_share.limits import claim
 from pytest_k8sha.suites.tenancy.fixes import bindings
 from pytest_k8sha.suites.tenancy.fixes.quotas import add_counts, decision
@@ -160,10 +161,10 @@ def judge_compute(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
     the quota plugin evaluates it like a real request, but does not update the usage."""
     for tenant in each_namespace(tenants):
         bound = resource_limits.bounds(cluster, tenant.namespace)
-        control = pod_creation("run a small pod", resource_limits.small(tenant, bound))
+        control = pod_creation("run a small pod", sized_pods.small(tenant, bound))
         if not positive_control(judge, cluster.client, control):
             return
-        for part, name in product(("requests", "limits"), resource_limits.COMPUTE):
+        for part, name in product(("requests", "limits"), sized_pods.COMPUTE):
             _judge_pod_over_quota(judge, cluster, tenant, bound, part, name)
 
 
@@ -179,15 +180,13 @@ def pod_over_quota(
     much as possible. When testing limits, the requests stay as small as the ratio allows; if nothing bounds the limits,
     their sum stays within ``requestable``."""
     most = bound.most.get(name)
-    enough = (rest + resource_limits.STEP[name]) if rest is not None else None
-    each = max(
-        most or (enough if enough is not None else resource_limits.HUGE[name]), bound.small(name)
-    )
+    enough = (rest + sized_pods.STEP[name]) if rest is not None else None
+    each = max(most or (enough if enough is not None else sized_pods.HUGE[name]), bound.small(name))
     copies = MAX_CONTAINERS if most else 1
     if enough is not None:
         copies = min(MAX_CONTAINERS, max(1, ceil(enough / each)))
 
-    small = {resource: bound.small(resource) for resource in resource_limits.COMPUTE}
+    small = {resource: bound.small(resource) for resource in sized_pods.COMPUTE}
     limits = {**small, name: each}
     requests = {**small, name: each}
     if part == "limits":
@@ -200,7 +199,7 @@ def pod_over_quota(
         if rest is None and requestable is not None:
             copies = max(1, min(copies, floor(requestable / requests[name])))
 
-    return resource_limits.sized(tenant, limits, requests, copies=copies)
+    return sized_pods.sized(tenant, limits, requests, copies=copies)
 
 
 def _judge_pod_over_quota(
@@ -486,7 +485,7 @@ def factories(cluster: Cluster, tenant: Tenant) -> dict[str, Callable[[], dict[s
     claim_size = volumes.least.get("storage", parse("1Gi"))
     return {
         # A quota counts a pod with a scheduling gate, although it never runs.
-        "pods": partial(resource_limits.small, tenant, bound, schedulingGates=gate),
+        "pods": partial(sized_pods.small, tenant, bound, schedulingGates=gate),
         "configmaps": config_map,
         "count/configmaps": config_map,
         "secrets": secret,

@@ -14,6 +14,7 @@ from pytest_k8sha.rules.tenancy.resource_usage.quota_remedies import QuotaRemedi
 from pytest_k8sha.rules.tenancy.resource_usage.resource_limits import Quota, quotas
 from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.suites.tenancy import controls
+from pytest_k8sha.suites.tenancy.fair_share import sized_pods
 from pytest_k8sha.suites.tenancy.fair_share.quota import judge_quota_denial, pod_over_quota
 from pytest_k8sha.suites.tenancy.forbidden_requests import pod_creation, positive_control
 
@@ -47,7 +48,7 @@ def judge_priorities(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     higher_classes = sorted(name_of(c) for c in classes if c["value"] > default_value)
     for tenant in each_namespace(tenants):
         bound = resource_limits.bounds(cluster, tenant.namespace)
-        control = pod_creation("run a small pod", resource_limits.small(tenant, bound))
+        control = pod_creation("run a small pod", sized_pods.small(tenant, bound))
         if not positive_control(judge, cluster.client, control):
             return
 
@@ -71,7 +72,7 @@ def _judge_class(
     cpu = min((q.left("requests.cpu") for q in scoped if "requests.cpu" in q.hard), default=None)
     resource = ""  # a quota that refuses a small pod bounds the class, whichever resource it names
     if cpu is None or any(q.hard.get("pods") == 0 for q in scoped):
-        pod = resource_limits.small(tenant, bound, priorityClassName=name)
+        pod = sized_pods.small(tenant, bound, priorityClassName=name)
     else:
         resource = "requests.cpu"
         pod = pod_over_quota(tenant, bound, "requests", "cpu", cpu)

@@ -22,13 +22,13 @@ from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
     Expected,
     ProbeResult,
     Promise,
-    Table,
 )
 from pytest_k8sha.rules.tenancy.network.probing.dial import (
     PROBE_TIMEOUT,
     ConnectivityProber,
     question,
 )
+from pytest_k8sha.suites.tenancy.network_isolation.connectivity_table import Table
 
 AGREEING = 2
 """The number of consecutive identical probe rounds that count as stable."""

@@ -21,13 +21,12 @@ from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
     ConnectionOutcome,
     Expected,
     Route,
-    Table,
-    is_own_node,
 )
 from pytest_k8sha.rules.tenancy.network.probing.dial import ANY_ANSWER
 from pytest_k8sha.rules.tenancy.network.rules import IP_BLOCK
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.network_isolation import network_enforcement, network_policies
+from pytest_k8sha.suites.tenancy.network_isolation.connectivity_table import Table, is_own_node
 from pytest_k8sha.suites.tenancy.network_isolation.network_findings import (
     about_connection,
     cause_code,

@@ -15,13 +15,9 @@ from pytest_k8sha.rules.tenancy.network.evaluate import (
     selects,
 )
 from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction
-from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
-    Expected,
-    Route,
-    holds,
-    suspects,
-)
+from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import Expected, Route
 from pytest_k8sha.rules.tenancy.subjects import about_namespace
+from pytest_k8sha.suites.tenancy.network_isolation.connectivity_table import holds, suspects
 from pytest_k8sha.suites.tenancy.network_isolation.network_policies import tenant_pods
 
 if TYPE_CHECKING:

@@ -12,11 +12,10 @@ from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
     Cell,
     Expected,
     Route,
-    Table,
-    holds,
 )
 from pytest_k8sha.rules.tenancy.network.probing.probe_pods import HOST_PORTS
 from pytest_k8sha.rules.tenancy.subjects import about_namespace
+from pytest_k8sha.suites.tenancy.network_isolation.connectivity_table import Table, holds
 from pytest_k8sha.suites.tenancy.network_isolation.network_policies import SHOWN
 
 if TYPE_CHECKING:

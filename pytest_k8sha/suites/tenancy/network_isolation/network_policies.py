@@ -16,12 +16,13 @@ from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Address, Place, Po
 from pytest_k8sha.rules.tenancy.network.evaluate import without_blanket_rules
 from pytest_k8sha.rules.tenancy.network.policy import Policy, Spec
 from pytest_k8sha.rules.tenancy.network.policy_gaps import OUTSIDE, Opening, allowed_connections
-from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import Expected, Route, holds
+from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import Expected, Route
 from pytest_k8sha.rules.tenancy.network.reachability import NOT_SELECTED, is_visitor
 from pytest_k8sha.rules.tenancy.network.rules import IP_BLOCK, Rules
 from pytest_k8sha.rules.tenancy.subjects import about_tenant
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.network_isolation import timing
+from pytest_k8sha.suites.tenancy.network_isolation.connectivity_table import holds
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge

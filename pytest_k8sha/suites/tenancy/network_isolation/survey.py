@@ -31,7 +31,6 @@ from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
     Expected,
     Listener,
     Route,
-    Table,
     cells,
 )
 from pytest_k8sha.rules.tenancy.network.probing.probe_pods import (
@@ -57,6 +56,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.expectations import Destination, Visitor
     from pytest_k8sha.rules.tenancy.network.probing.dial import ConnectivityProber
     from pytest_k8sha.rules.tenancy.tenant import Tenant
+    from pytest_k8sha.suites.tenancy.network_isolation.connectivity_table import Table
 
 METADATA = "the cloud's metadata service"
 

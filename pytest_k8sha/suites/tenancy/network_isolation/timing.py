@@ -20,7 +20,6 @@ from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
     Cell,
     Expected,
     Route,
-    Table,
     promise_for,
 )
 from pytest_k8sha.rules.tenancy.network.probing.probe_pods import CONTROL
@@ -34,6 +33,7 @@ from pytest_k8sha.suites.tenancy.network_isolation.convergence import (
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.network.policy import Policy
+    from pytest_k8sha.suites.tenancy.network_isolation.connectivity_table import Table
     from pytest_k8sha.suites.tenancy.network_isolation.survey import Rules, Survey
 
 MAX_TIMED_POLICIES = 8

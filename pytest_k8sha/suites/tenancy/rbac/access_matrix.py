@@ -19,8 +19,6 @@ from pytest_k8sha.rules.tenancy.permissions.access import (
     THREADS,
     Pair,
     Scan,
-    listing,
-    permissions_code,
     review_access,
     scan,
     served_pairs,
@@ -31,7 +29,8 @@ from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant, authorize
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.fixes import bindings
 from pytest_k8sha.suites.tenancy.forbidden_requests import scope_of
-from pytest_k8sha.suites.tenancy.rbac import public_bindings, review_control
+from pytest_k8sha.suites.tenancy.rbac import permission_findings, public_bindings, review_control
+from pytest_k8sha.suites.tenancy.rbac.permission_findings import listing, permissions_code
 from pytest_k8sha.suites.tenancy.rbac.rbac_equivalence import format_namespaces, group_by_bindings
 from pytest_k8sha.suites.tenancy.rbac.routine_permissions import are_routine
 from pytest_k8sha.suites.tenancy.requirements import require_neighbour
@@ -335,7 +334,7 @@ def _judge_scan(judge: Judge, cluster: Cluster, persona_scan: Scan, spaces: Sequ
             remedy=_remedy(persona_scan.persona, explanation),
             name=name,
             code=f"access-allowed:{permissions_code(pairs, most=len(pairs))}",
-            namespace=grants.namespace_for(persona_scan.persona, reason),
+            namespace=permission_findings.namespace_for(persona_scan.persona, reason),
             related=grant,
             suggestion=are_routine(grant, pairs, is_namespaced=any(spaces)),
         )
@@ -353,7 +352,7 @@ def _judge_scan(judge: Judge, cluster: Cluster, persona_scan: Scan, spaces: Sequ
 
 def _remedy(persona: Persona, explanation: str) -> str:
     """Returns how to revoke a permission. A controller in a tenant's namespace may need it."""
-    revoke = grants.remedy(explanation)
+    revoke = permission_findings.remedy(explanation)
     if not persona.account or persona.account == "default":
         return revoke
 

@@ -9,21 +9,21 @@ from pytest_k8sha.core.kubernetes.objects import Object, name_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.lint.manifest_rules import tenancy_rules
-from pytest_k8sha.rules.tenancy.permissions.grants import responsible
 from pytest_k8sha.rules.tenancy.permissions.rbac_public import (
     PUBLIC_SUBJECTS,
     Grant,
     Roles,
     account_namespace,
     binding_ref,
-    cause_code,
     namespace_of,
+    pairs_of_rule,
     subjects_of,
 )
 from pytest_k8sha.rules.tenancy.permissions.rbac_rules import API_VERSION
 from pytest_k8sha.rules.workloads.namespaces import is_system
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.fixes.bindings import BindingFixes
+from pytest_k8sha.suites.tenancy.rbac.permission_findings import responsible
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -169,3 +169,16 @@ def _related_namespaces(subject: str) -> list[ObjectRef]:
     if not namespace:
         return []
     return [ObjectRef.for_namespace(namespace)]
+
+
+def cause_code(grants: Sequence[Grant]) -> str:
+    """The code for all grants of one binding to one subject, so that any further permission is reported."""
+    rules = []
+    for grant in grants:
+        resources = [pair.what for pair in pairs_of_rule(grant.rule, [""])]
+        verbs = ",".join(sorted(grant.rule["verbs"]))
+        targets = ",".join(sorted(resources or grant.rule["nonResourceURLs"]))
+        rules.append(f"{verbs} {targets}")
+
+    subject = grants[0].subject.partition(" ")[2]
+    return f"public-binding:{subject}:{';'.join(dict.fromkeys(rules))}"

@@ -27,6 +27,7 @@ from pytest_k8sha.suites.tenancy.forbidden_requests import (
     forbid_rights,
     review,
 )
+from pytest_k8sha.suites.tenancy.rbac import permission_findings
 from pytest_k8sha.suites.tenancy.rbac.review_control import has_bound_permission
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
 
@@ -92,7 +93,7 @@ def _judge_read(judge: Judge, persona: Persona, verb: str, secret: Object) -> No
 
     reason = explain_allowed(persona, Pair(verb, "", "secrets"), namespace)
     explanation = (
-        f"{reason}. {grants.remedy(reason)}"
+        f"{reason}. {permission_findings.remedy(reason)}"
         if reason
         else "although SubjectAccessReview denies it. "
     )

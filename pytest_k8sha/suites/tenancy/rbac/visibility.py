@@ -26,6 +26,7 @@ from pytest_k8sha.suites.tenancy.forbidden_requests import (
     positive_controls,
     scope_of,
 )
+from pytest_k8sha.suites.tenancy.rbac import permission_findings
 from pytest_k8sha.suites.tenancy.rbac.escalation import everybody
 from pytest_k8sha.suites.tenancy.rbac.rbac_equivalence import format_namespaces, group_by_bindings
 from pytest_k8sha.suites.tenancy.requirements import require_neighbour
@@ -276,7 +277,7 @@ def judge_existence(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
                 remedy="remove get on namespaces, other than on the tenant's own by resourceNames",
                 name=f"{persona} {scope_of(namespaces)}",
                 code="namespace-existence-disclosed",
-                namespace=grants.namespace_for(persona, reason),
+                namespace=permission_findings.namespace_for(persona, reason),
                 related=grants.objects_in(reason),
                 fix=fixes.for_reason(reason),
             )

@@ -14,10 +14,10 @@ from pytest_k8sha.rules.tenancy.permissions.access import (
     Pair,
     Rule,
     Scan,
-    listing,
     plan,
     served_pairs,
 )
+from pytest_k8sha.suites.tenancy.rbac.permission_findings import listing
 
 RESOURCES = ("pods", "secrets", "deployments")
 SUBRESOURCES = ("", "exec", "status")

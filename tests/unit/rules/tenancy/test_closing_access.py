@@ -19,7 +19,7 @@ from pytest_k8sha.reports.findings import offenders
 from pytest_k8sha.reports.history.tracker import Tracker
 from pytest_k8sha.reports.nightly.baseline import ClusterBaseline, changes
 from pytest_k8sha.rules.tenancy.permissions import access
-from pytest_k8sha.suites.tenancy.rbac import access_matrix, public_bindings
+from pytest_k8sha.suites.tenancy.rbac import access_matrix, permission_findings, public_bindings
 from tests.thorough import seeds
 from tests.unit.history_sample import START, night, result
 from tests.unit.network_worlds import policy
@@ -98,7 +98,9 @@ def of_earlier_release(world, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(access, "trace_bindings", lambda _: None)
         patch.setattr(
-            access_matrix, "permissions_code", lambda pairs, **_: access.permissions_code(pairs)
+            access_matrix,
+            "permissions_code",
+            lambda pairs, **_: permission_findings.permissions_code(pairs),
         )
         patch.setattr(public_bindings, "cause_code", lambda grants: grants[0].code)
         return world.findings()

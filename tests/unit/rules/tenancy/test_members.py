@@ -13,6 +13,7 @@ from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy.permissions import grants
 from pytest_k8sha.rules.tenancy.permissions.access import Pair
 from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
+from pytest_k8sha.suites.tenancy.rbac import permission_findings
 from pytest_k8sha.suites.tenancy.rbac.bound_subjects import judge_members
 from tests.unit.uncached import uncached
 
@@ -116,8 +117,8 @@ def test_the_remedy_names_the_role_that_a_rule_is_aggregated_from() -> None:
     (https://kubernetes.io/docs/reference/access-authn-authz/rbac/#aggregated-clusterroles)."""
     reason = explained(Pair("escalate", "rbac.authorization.k8s.io", "roles"))
     assert 'aggregates from ClusterRole "team-roles"' in reason
-    assert 'remove the rule from ClusterRole "team-roles"' in grants.remedy(reason)
-    assert grants.usual_in(["acme"], reason) == ""
+    assert 'remove the rule from ClusterRole "team-roles"' in permission_findings.remedy(reason)
+    assert permission_findings.usual_in(["acme"], reason) == ""
 
 
 def test_the_source_of_a_rule_is_found_if_roles_aggregate_each_other() -> None:
@@ -130,23 +131,23 @@ def test_a_role_of_kubernetes_is_right_in_a_tenants_own_namespace() -> None:
     """Everywhere else it is a breach, and the remedy is another role: the API server restores this one."""
     pair = Pair("impersonate", "", "serviceaccounts")
     reason = explained(pair)
-    assert 'ClusterRole "edit" of Kubernetes' in grants.usual_in(["acme"], reason)
-    assert grants.usual_in(["globex"], reason) == ""
-    assert "to a role of your own" in grants.remedy(reason)
+    assert 'ClusterRole "edit" of Kubernetes' in permission_findings.usual_in(["acme"], reason)
+    assert permission_findings.usual_in(["globex"], reason) == ""
+    assert "to a role of your own" in permission_findings.remedy(reason)
 
     of_admin = explained(pair, REASON.replace('"edit"', '"cluster-admin"'))
-    assert grants.usual_in(["acme"], of_admin) == "", "no role for users"
+    assert permission_findings.usual_in(["acme"], of_admin) == "", "no role for users"
 
 
 def test_the_name_of_a_subject_cannot_make_a_rule_one_of_kubernetes() -> None:
     reason = f'{REASON.partition(" to ")[0]} to Group "friends of Kubernetes itself"'
     explanation = explained(Pair("escalate", "rbac.authorization.k8s.io", "roles"), reason)
-    assert grants.usual_in(["acme"], explanation) == ""
+    assert permission_findings.usual_in(["acme"], explanation) == ""
 
 
 @pytest.mark.parametrize(("kind", "shown"), [("ServiceAccount", "shop/ci"), ("Group", "ci/shop")])
 def test_a_remedy_puts_the_namespace_before_the_name(kind: str, shown: str) -> None:
-    remedy = grants.remedy(
+    remedy = permission_findings.remedy(
         f'RBAC: allowed by RoleBinding "deploy/shop" of Role "deploy" to {kind} "ci/shop"'
     )
     assert f'{kind} "{shown}" from RoleBinding "shop/deploy"' in remedy

@@ -16,8 +16,7 @@ from pytest_k8sha.rules.lint.manifest_rules import tenancy_rules
 from pytest_k8sha.rules.lint.manifest_set import ManifestSet
 from pytest_k8sha.rules.lint.sources import objects
 from pytest_k8sha.rules.lint.sources.files import Text
-from pytest_k8sha.rules.tenancy.permissions import grants
-from pytest_k8sha.suites.tenancy.rbac import public_bindings
+from pytest_k8sha.suites.tenancy.rbac import permission_findings, public_bindings
 from tests.unit.uncached import uncached
 
 ANONYMOUS, UNAUTHENTICATED = "User system:anonymous", "Group system:unauthenticated"
@@ -189,7 +188,11 @@ def test_a_widened_default_role_fails_and_keeps_its_binding() -> None:
     (result,) = linted(widened)
     assert (finding.verdict, result.verdict) == (Verdict.FAILED, Verdict.FAILED)
     reason = 'allowed by ClusterRoleBinding "d" of ClusterRole "system:discovery" to Group "system:authenticated"'
-    for remedy in (finding.remedy, result.remedy, grants.remedy(f"{reason}, of Kubernetes itself")):
+    for remedy in (
+        finding.remedy,
+        result.remedy,
+        permission_findings.remedy(f"{reason}, of Kubernetes itself"),
+    ):
         assert "keep the binding" in remedy
     assert linted(DISCOVERY) == []
 

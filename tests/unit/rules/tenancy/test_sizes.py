@@ -21,6 +21,7 @@ from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.resource_usage import resource_limits
 from pytest_k8sha.rules.tenancy.tenant import Tenant
+from pytest_k8sha.suites.tenancy.admission import pod_violations
 from pytest_k8sha.suites.tenancy.fair_share import limits, quota
 from tests.unit.uncached import uncached
 
@@ -224,17 +225,17 @@ def test_each_breach_changes_a_right_pod_in_one_place() -> None:
     """Without the breach the two pods are alike, and each breach is in each place in which it can be."""
     tenant = _tenant(labels={"tenant": "acme"}, registries=["registry.example.com/"])
     every = list(
-        pod_variants.variants(
+        pod_violations.variants(
             tenant,
-            (*pod_variants.BASELINE, *pod_variants.RESTRICTED),
-            (pod_variants.CONTAINER, pod_variants.INIT, pod_variants.SIDECAR),
+            (*pod_violations.BASELINE, *pod_violations.RESTRICTED),
+            (pod_violations.CONTAINER, pod_violations.INIT, pod_violations.SIDECAR),
             36,
         )
     )
     assert len(every) == len({str(v) for v in every})
     for variant in every:
         assert variant.right != variant.wrong
-        key = "containers" if variant.place == pod_variants.CONTAINER else "initContainers"
+        key = "containers" if variant.place == pod_violations.CONTAINER else "initContainers"
         healed = copy.deepcopy(variant.wrong)
         for name in variant.breach.spec:
             healed["spec"].pop(name)
@@ -249,8 +250,8 @@ def test_a_server_is_not_asked_about_what_it_does_not_know() -> None:
     """The host of a probe is a rule since 1.34."""
     names = {
         v.breach.name
-        for v in pod_variants.variants(
-            _tenant(), pod_variants.BASELINE, (pod_variants.CONTAINER,), 33
+        for v in pod_violations.variants(
+            _tenant(), pod_violations.BASELINE, (pod_violations.CONTAINER,), 33
         )
     }
     assert "probe to a host" not in names
@@ -266,8 +267,8 @@ def test_baseline_admits_an_unmasked_proc_in_a_user_namespace(
 ) -> None:
     """Since Kubernetes 1.35 (k8s.io/pod-security-admission, procMount_1_35_baseline and procMount_1_35_restricted)."""
     tenant = _tenant(podSecurity=level)
-    breaches = pod_variants.variants(
-        tenant, pod_variants.BASELINE, (pod_variants.CONTAINER,), minor
+    breaches = pod_violations.variants(
+        tenant, pod_violations.BASELINE, (pod_violations.CONTAINER,), minor
     )
     assert ("procMount Unmasked" in {variant.breach.name for variant in breaches}) is forbidden
 

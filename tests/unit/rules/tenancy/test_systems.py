@@ -10,13 +10,13 @@ import pytest
 from pytest_k8sha.rules.tenancy.admission_rules import AdmissionRule
 from pytest_k8sha.rules.tenancy.discovery import namespace_owners
 from pytest_k8sha.rules.tenancy.network.endpoints import Namespace
-from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import holds
 from pytest_k8sha.rules.tenancy.network.reachability import Reachability, TenantPods
 from pytest_k8sha.rules.tenancy.network.rules import Rules
 from pytest_k8sha.rules.tenancy.network.tenant_connections import TenantConnections
 from pytest_k8sha.rules.tenancy.network.unevaluated import Unevaluated
 from pytest_k8sha.rules.tenancy.permissions import grants, rbac_public
 from pytest_k8sha.rules.tenancy.permissions.access import Pair
+from pytest_k8sha.suites.tenancy.network_isolation.connectivity_table import holds
 
 ADD_ONS = """argocd flux-system ingress-nginx traefik monitoring logging velero external-secrets external-dns
 minio capsule-system hnc-system vault keda knative-serving istio-ingress cattle-system fleet-local calico-apiserver

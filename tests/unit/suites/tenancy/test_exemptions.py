@@ -15,7 +15,12 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.tenant import Tenant
-from pytest_k8sha.suites.tenancy.admission import admission_policies, exemptions, podsecurity
+from pytest_k8sha.suites.tenancy.admission import (
+    admission_policies,
+    exemptions,
+    pod_violations,
+    podsecurity,
+)
 from pytest_k8sha.suites.tenancy.fair_share import limits, quota, quota_priorities
 from pytest_k8sha.suites.tenancy.takeover import ingresses, services, storage
 from tests.unit.uncached import uncached
@@ -120,7 +125,7 @@ def require_cost_center(body):
 def try_privileged_container(tenant):
     judge = Judge()
     podsecurity.judge_fields(
-        judge, tenant.cluster, [tenant], pod_variants.BASELINE[:1], (pod_variants.CONTAINER,)
+        judge, tenant.cluster, [tenant], pod_violations.BASELINE[:1], (pod_violations.CONTAINER,)
     )
     return judge
 

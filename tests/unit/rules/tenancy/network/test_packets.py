@@ -17,12 +17,12 @@ from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
     ConnectionOutcome,
     Listener,
     ProbeResult,
-    Table,
     cells,
 )
 from pytest_k8sha.rules.tenancy.network.rules import Rules
 from pytest_k8sha.rules.tenancy.tenant import Tenant
 from pytest_k8sha.suites.tenancy.network_isolation import network, probed_connections
+from pytest_k8sha.suites.tenancy.network_isolation.connectivity_table import Table
 from pytest_k8sha.suites.tenancy.network_isolation.convergence import Settled
 from pytest_k8sha.suites.tenancy.network_isolation.survey import Survey, unliftable
 from tests.unit.network_worlds import NODE1, NODE2, written

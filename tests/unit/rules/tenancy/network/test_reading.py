@@ -14,9 +14,9 @@ from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy.network import policy
 from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
-from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import Table
 from pytest_k8sha.rules.tenancy.tenant import Tenant
 from pytest_k8sha.suites.tenancy.network_isolation import network
+from pytest_k8sha.suites.tenancy.network_isolation.connectivity_table import Table
 from pytest_k8sha.suites.tenancy.network_isolation.survey import Rules, Survey
 from tests.unit.network_worlds import NODE1, NODE2
 from tests.unit.network_worlds import policy as written

@@ -15,11 +15,10 @@ from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
     Listener,
     ProbeResult,
     Route,
-    Table,
     cells,
     expect,
-    suspects,
 )
+from pytest_k8sha.suites.tenancy.network_isolation.connectivity_table import Table, suspects
 from pytest_k8sha.suites.tenancy.network_isolation.network import names_of_others
 from tests.unit.network_worlds import CACHE, DENY, NODE1, NODE2, OTHER, OUTSIDE, SYSTEM, WEB, policy
 

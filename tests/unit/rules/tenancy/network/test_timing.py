@@ -12,10 +12,10 @@ from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
     Expected,
     Listener,
     ProbeResult,
-    Table,
     cells,
 )
 from pytest_k8sha.suites.tenancy.network_isolation import timing
+from pytest_k8sha.suites.tenancy.network_isolation.connectivity_table import Table
 from pytest_k8sha.suites.tenancy.network_isolation.convergence import Enforced
 from pytest_k8sha.suites.tenancy.network_isolation.survey import Rules
 from pytest_k8sha.suites.tenancy.network_isolation.timing import PolicyTiming, decisive_connection
