@@ -1,4 +1,4 @@
-"""The structure holds: no import cycles, and each side effect has one owner."""
+"""The package has no import cycles, and each side effect has one owner."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ NAMES = {
 AGENT = "faults/calls/agent/"
 """Runs on a node, without the rest of the package."""
 
-SEAMS = {
+RESTRICTED_IMPORTS = {
     "pytest": {"plugin/"},
     "_pytest": set(),
     "time": {"core/clock.py", AGENT},
@@ -41,138 +41,170 @@ SEAMS = {
 """Which files may import what; a name that ends in / stands for a folder."""
 
 
-def with_words(pattern: str) -> list[Path]:
-    """The modules whose text has the pattern at all: to parse the others again takes seconds."""
-    return [path for path in MODULES if re.search(pattern, path.read_text())]
+def relative(path):
+    return str(path.relative_to(PACKAGE))
+
+
+def modules_matching(pattern):
+    """Returns the relative paths of the modules whose text matches."""
+    return {relative(path) for path in MODULES if re.search(pattern, path.read_text())}
+
+
+def syntax_nodes(node_type, pattern):
+    """Yields each node of a type, with its module. To save time, it parses only the modules that match."""
+    for module in sorted(modules_matching(pattern)):
+        for node in ast.walk(ast.parse((PACKAGE / module).read_text())):
+            if isinstance(node, node_type):
+                yield module, node
+
+
+def import_statements(path):
+    """Yields each import statement, its line number, and whether it is under TYPE_CHECKING.
+
+    To save time, it parses only these statements. The formatter starts each on a new line.
+    """
+    lines = path.read_text().splitlines()
+    type_checking_indent = None
+    for number, line in enumerate(lines, 1):
+        code = line.lstrip()
+        indent = len(line) - len(code)
+        if type_checking_indent is not None and code and indent <= type_checking_indent:
+            type_checking_indent = None
+        if code.startswith("if ") and "TYPE_CHECKING" in code:
+            type_checking_indent = indent
+        if not code.startswith(("import ", "from ")):
+            continue
+
+        following_lines = iter(lines[number:])
+        while code.endswith("\\") or ("(" in code and ")" not in code):
+            code += "\n" + next(following_lines)
+
+        try:
+            [statement] = ast.parse(code).body
+        except SyntaxError:
+            continue  # a line of a docstring
+        yield statement, number, type_checking_indent is not None
 
 
 @cache
-def imports(path: Path) -> list[tuple[str, int, bool]]:
-    """Every imported module of a file with its line, and whether it is for type checking only. Only the statements that
-    import are parsed: each begins a line, as the formatter has it."""
-    found: list[tuple[str, int, bool]] = []
-    lines = path.read_text().splitlines()
-    block = None  # how far the block for type checking is indented
-    for number, line in enumerate(lines, 1):
-        words = line.lstrip()
-        indent = len(line) - len(words)
-        if block is not None and words and indent <= block:
-            block = None
-        if words.startswith("if ") and "TYPE_CHECKING" in words:
-            block = indent
-        if not words.startswith(("import ", "from ")):
-            continue
-        rest = iter(lines[number:])
-        while words.endswith("\\") or ("(" in words and ")" not in words):
-            words += "\n" + next(rest)
-        try:
-            (statement,) = ast.parse(words).body
-        except SyntaxError:
-            continue  # prose
+def imports(path):
+    """Returns each module that a file imports, its line number, and whether it is under TYPE_CHECKING."""
+    imported = []
+    for statement, number, typing_only in import_statements(path):
         if isinstance(statement, ast.Import):
-            found.extend((alias.name, number, block is not None) for alias in statement.names)
-        elif isinstance(statement, ast.ImportFrom):
+            modules = [alias.name for alias in statement.names]
+        else:
             assert statement.level == 0, f"{path}: relative imports hide the layer"
             assert statement.module
             names = [f"{statement.module}.{alias.name}" for alias in statement.names]
-            whole = dict.fromkeys(name if name in NAMES else statement.module for name in names)
-            found.extend((name, number, block is not None) for name in whole)
-    return found
+            modules = dict.fromkeys(name if name in NAMES else statement.module for name in names)
+        imported.extend((module, number, typing_only) for module in modules)
+    return imported
 
 
-def test_there_are_at_most_twelve_packages() -> None:
+def test_there_are_at_most_twelve_packages():
     """Besides `_compat` and `_data`. The order of their imports is in ``[tool.importlinter]`` of pyproject.toml."""
     packages = {path.parent.name for path in PACKAGE.glob("*/__init__.py")} - {"_compat", "_data"}
+
     assert len(packages) <= 12
+
+
+def test_only_the_public_api_is_at_the_top_level():
     assert {path.name for path in PACKAGE.glob("*.py")} == {"__init__.py", "extension.py"}
 
 
-def test_no_modules_import_each_other() -> None:
-    """No module leads back to itself by imports, lazy ones and those for type checking included. The package's own
-    `__init__` only names what is public."""
-    graph = {
-        name: {imported for imported, *_ in imports(path) if imported in NAMES}
-        - {name, "pytest_k8sha"}
-        for name, path in NAMES.items()
-    }
-    # They import nothing that is left.
-    while free := [name for name, used in graph.items() if not used]:
-        for name in free:
-            del graph[name]
-        for used in graph.values():
-            used.difference_update(free)
-    leading = {name for used in graph.values() for name in used}
-    assert not leading, "\n".join(
-        f"{name} imports {', '.join(sorted(graph[name]))}" for name in sorted(leading)
-    )
+def cycles_of(graph):
+    """Returns what remains of an import graph after repeatedly removing the modules that import nothing."""
+    while leaves := {name for name, imported in graph.items() if not imported}:
+        graph = {name: imported - leaves for name, imported in graph.items() if imported}
+
+    still_imported = set().union(*graph.values())
+    return [f"{name} imports {', '.join(sorted(graph[name]))}" for name in sorted(still_imported)]
 
 
-def test_each_seam_has_one_owner() -> None:
-    """Only `core.clock` reads the clock, only `core.runtime.processes` starts programs, only `plugin/` imports pytest,
-    only `kube/` the Kubernetes client."""
-    wrong = []
+def test_there_is_no_import_cycle():
+    """Imports inside functions and under TYPE_CHECKING count too."""
+    graph = {}
+    for name, path in NAMES.items():
+        imported = {module for module, *_ in imports(path) if module in NAMES}
+        graph[name] = imported - {name, "pytest_k8sha"}  # the top level only exports names
+
+    cycles = cycles_of(graph)
+
+    assert not cycles, "\n".join(cycles)
+
+
+def may_import(path, module):
+    owners = RESTRICTED_IMPORTS.get(module.partition(".")[0])
+    if owners is None:
+        return True
+
+    folders = tuple(owner for owner in owners if owner.endswith("/"))
+    return relative(path) in owners or relative(path).startswith(folders)
+
+
+def test_a_restricted_library_is_imported_only_by_its_owners():
+    violations = []
     for path in MODULES:
-        relative = str(path.relative_to(PACKAGE))
-        for name, line, typing_only in imports(path):
-            owners = SEAMS.get(name.split(".")[0])
-            if owners is None or typing_only:
-                continue
-            if not any(
-                relative == o or (o.endswith("/") and relative.startswith(o)) for o in owners
-            ):
-                wrong.append(f"{relative}:{line} imports {name}")
-    assert not wrong, "\n".join(wrong)
+        for module, line, typing_only in imports(path):
+            if not typing_only and not may_import(path, module):
+                violations.append(f"{relative(path)}:{line} imports {module}")
+
+    assert not violations, "\n".join(violations)
 
 
-def test_the_agent_imports_only_itself_hpack_and_the_standard_library() -> None:
+def test_the_agent_imports_only_itself_hpack_and_the_standard_library():
     package = f"pytest_k8sha.{AGENT.rstrip('/').replace('/', '.')}"
     names = {name for path in (PACKAGE / AGENT).glob("*.py") for name, *_ in imports(path)}
-    assert {
+
+    third_party = {
         name
         for name in names
         if name.split(".")[0] not in sys.stdlib_module_names and package not in name
-    } == {"hpack"}
-
-
-def test_only_the_client_sends_requests() -> None:
-    """The connection pools for Kubernetes are created in one module, and used in one other."""
-    for word, module in (("pool_manager", "transport/connection"), ("connection.route", "client")):
-        users = [str(p.relative_to(PACKAGE)) for p in MODULES if word in p.read_text()]
-        assert users == [f"clusters/kube/{module}.py"]
-
-
-def test_no_state_in_module_globals() -> None:
-    """No module rebinds its globals from a function."""
-    wrong = [
-        f"{path.relative_to(PACKAGE)}:{node.lineno}: global {', '.join(node.names)}"
-        for path in with_words(r"(?m)^\s*global\s")
-        for node in ast.walk(ast.parse(path.read_text()))
-        if isinstance(node, ast.Global)
-    ]
-    assert not wrong, "\n".join(wrong)
-
-
-def test_only_the_clock_module_asks_for_the_date() -> None:
-    """`datetime` may be used for parsing and arithmetic, but ``now``, ``utcnow`` and ``today`` only in `core.clock`."""
-    wrong = [
-        f"{path.relative_to(PACKAGE)}:{node.lineno}"
-        for path in with_words(r"\b(datetime|date)\s*\.\s*(now|utcnow|today)\b")
-        for node in ast.walk(ast.parse(path.read_text()))
-        if isinstance(node, ast.Attribute)
-        and node.attr in {"now", "utcnow", "today"}
-        and isinstance(node.value, ast.Name)
-        and node.value.id in {"datetime", "date"}
-    ]
-    assert {w.split(":")[0] for w in wrong} <= {"core/clock.py"}, "\n".join(wrong)
-
-
-def test_recover_knows_every_temporary_folder() -> None:
-    """Only `core.temporary` creates one. The others ask for the name of TMPDIR, or write a file that has no name."""
-    uses = {
-        (str(path.relative_to(PACKAGE)), name)
-        for path in with_words(r"\btempfile\b")
-        for name in re.findall(r"\btempfile(?:\.| import | as )(\w+)", path.read_text())
     }
+
+    assert third_party == {"hpack"}
+
+
+def test_one_module_creates_the_connection_pools():
+    assert modules_matching("pool_manager") == {"clusters/kube/transport/connection.py"}
+
+
+def test_only_the_client_sends_requests():
+    assert modules_matching(r"connection\.route") == {"clusters/kube/client.py"}
+
+
+def test_no_function_rebinds_a_global():
+    violations = [
+        f"{module}:{node.lineno}: global {', '.join(node.names)}"
+        for module, node in syntax_nodes(ast.Global, r"(?m)^\s*global\s")
+    ]
+
+    assert not violations, "\n".join(violations)
+
+
+def test_only_the_clock_module_reads_the_current_date():
+    current_date = r"\b(datetime|date)\s*\.\s*(now|utcnow|today)\b"
+
+    violations = [
+        f"{module}:{node.lineno}"
+        for module, node in syntax_nodes(ast.Attribute, current_date)
+        if module != "core/clock.py" and re.fullmatch(current_date, ast.unparse(node))
+    ]
+
+    assert not violations, "\n".join(violations)
+
+
+def test_one_module_creates_temporary_folders():
+    """So `k8sha recover` finds them all. The others only read TMPDIR, or write a file without a name."""
+    uses = {
+        (module, name)
+        for module in modules_matching(r"\btempfile\b")
+        for name in re.findall(
+            r"\btempfile(?:\.| import | as )(\w+)", (PACKAGE / module).read_text()
+        )
+    }
+
     assert uses == {
         ("core/temporary.py", "gettempdir"),
         ("core/files.py", "gettempdir"),
@@ -181,57 +213,56 @@ def test_recover_knows_every_temporary_folder() -> None:
     }
 
 
-def test_every_program_dies_with_its_parent() -> None:
-    """`core.runtime.processes.run` and `interactive` always have a watchdog. The supervisor of a cluster and the sender
-    of a probe watch their parent themselves."""
-    unwatched = {
-        str(path.relative_to(PACKAGE))
-        for path in with_words(r"processes\.start\(")
-        for node in ast.walk(ast.parse(path.read_text()))
-        if isinstance(node, ast.Call)
-        and ast.unparse(node.func) == "processes.start"
-        and "die_with_parent=True" not in map(ast.unparse, node.keywords)
+def test_every_program_dies_with_its_parent():
+    """`processes.run` and `processes.interactive` always have a watchdog."""
+    watch_their_parent = {"clusters/providers/local/startup.py", "faults/probes/availability.py"}
+
+    without_watchdog = {
+        module
+        for module, call in syntax_nodes(ast.Call, r"processes\.start\(")
+        if ast.unparse(call.func) == "processes.start"
+        and "die_with_parent=True" not in map(ast.unparse, call.keywords)
     }
-    assert unwatched == {"clusters/providers/local/startup.py", "faults/probes/availability.py"}
-    other_ways = (
+
+    assert without_watchdog == watch_their_parent
+
+
+def test_only_the_fork_module_starts_processes_by_other_means():
+    standard_library = (
         r"\bos\.(fork|system|popen|spawn|posix_spawn)|multiprocessing|ProcessPool|create_subprocess"
     )
-    assert with_words(rf"{other_ways}|processes import [^\n]*\bstart\b") == [
-        PACKAGE / "core" / "runtime" / "fork.py"
-    ]
-    assert with_words(r"k8sha\.core\.runtime\.fork\b|runtime import [^\n]*\bfork\b") == [
-        PACKAGE / "core" / "runtime" / "processes.py"
-    ]
+    direct_import = r"processes import [^\n]*\bstart\b"
+
+    assert modules_matching(f"{standard_library}|{direct_import}") == {"core/runtime/fork.py"}
 
 
-def test_files_are_replaced_in_one_place() -> None:
-    """`core.files` alone names the file that takes another's place. A run's folder is no file, and a download keeps
-    what it has, to go on with it."""
-    users = {str(p.relative_to(PACKAGE)) for p in with_words(r"mkstemp|\.part\"")}
+def test_only_the_processes_module_imports_the_fork_module():
+    importers = modules_matching(r"k8sha\.core\.runtime\.fork\b|runtime import [^\n]*\bfork\b")
+
+    assert importers == {"core/runtime/processes.py"}
+
+
+def test_one_module_replaces_files_atomically():
+    """The exceptions are a run's folder, and a partial download, which is kept to be resumed."""
+    users = modules_matching(r"mkstemp|\.part\"")
     users.discard("systems/s3/checks.py")  # it only recognizes the temporary files of backup tools
+
     assert users == {"core/files.py", "clusters/run.py", "clusters/providers/local/download.py"}
 
 
-def test_no_field_hides_a_name_that_its_class_needs_in_an_annotation() -> None:
+def shadowing_fields(class_node):
+    """Returns the fields with a default whose name also occurs in an annotation of the class."""
+    fields = [node for node in class_node.body if isinstance(node, ast.AnnAssign)]
+    names = set()
+    for field in fields:
+        names |= {node.id for node in ast.walk(field.annotation) if isinstance(node, ast.Name)}
+    return [field for field in fields if field.value and field.target.id in names]
+
+
+def test_no_field_shadows_a_name_in_an_annotation_of_its_class():
     """pydantic reads annotations late, and then finds the field's default instead of the function or type."""
-    hidden = []
-    for path in PACKAGE.rglob("*.py"):
-        text = path.read_text()
-        for node in ast.walk(ast.parse(text)) if "pydantic" in text else ():
-            fields = (
-                [f for f in node.body if isinstance(f, ast.AnnAssign)]
-                if isinstance(node, ast.ClassDef)
-                else []
-            )
-            used = {
-                name.id
-                for field in fields
-                for name in ast.walk(field.annotation)
-                if isinstance(name, ast.Name)
-            }
-            hidden += [
-                f"{path}:{field.lineno}"
-                for field in fields
-                if field.value and field.target.id in used
-            ]
-    assert hidden == []
+    violations = []
+    for module, class_node in syntax_nodes(ast.ClassDef, "pydantic"):
+        violations += [f"{module}:{field.lineno}" for field in shadowing_fields(class_node)]
+
+    assert violations == []

@@ -6,6 +6,7 @@ import importlib
 import json
 import re
 from functools import cache
+from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -32,7 +33,8 @@ from pytest_k8sha.systems.rook.checks import CEPH
 from tests.unit.test_architecture import NAMES, imports
 
 ROOT = Path(__file__).parents[3]
-NAMES_OF_SUITES = list(SUITES.values())
+SUITE_NAMES = list(SUITES.values())
+READ_VERBS = {"get", "list", "watch"}
 
 READ = re.compile(
     r'(?:snapshot\.list|listed)\(\s*([^,()]+), "([A-Z]\w+)"\)'
@@ -40,31 +42,37 @@ READ = re.compile(
 )
 """A request that reads a kind, such as ``cluster.resource("v1", "Node").list(``."""
 
-OTHER_WAYS = re.compile(
+SHARED_PACKAGES = re.compile(
     r"pytest_k8sha\.(plugin|faults\.chaos|clusters(?!\.kube|\.verbs)|disaster_recovery\.(backup|failover)"
     r"|rules\.(catalogue|judge|denial|mutants|permissions|system_checks))\b"
 )
 """Packages that many modules import, and whose readings belong to other impacts or to each suite alike."""
 
 
-def role(*words: str) -> dict[str, Any]:
-    done = invoke("rbac", *words)
-    assert done.exit_code == 0, done.output
-    manifest: dict[str, Any] = yaml.safe_load(done.output)
+def role(*arguments: str) -> dict[str, Any]:
+    result = invoke("rbac", *arguments)
+    assert result.exit_code == 0, result.output
+    manifest: dict[str, Any] = yaml.safe_load(result.output)
     return manifest
 
 
-def invoke(*words: str) -> Result:
-    return CliRunner().invoke(app, [*words])
+def invoke(*arguments: str) -> Result:
+    return CliRunner().invoke(app, [*arguments])
 
 
-def allows(suite: str, group: str | None, resource: str) -> bool:
-    """Whether the role of a suite may list a resource; without a group, that of any group."""
+def allows(suite, group, resource):
+    """Whether the role of a suite may list a resource. The group None stands for any group."""
     granted = permissions.readable([suite])
-    return any(
-        {resource, "*"} & set(granted.get(name, ()))
-        for name in (granted if group is None else [group])
-    )
+    groups = granted if group is None else [group]
+    return any({resource, "*"} & set(granted.get(name, ())) for name in groups)
+
+
+def verbs_of(rules):
+    return {verb for rule in rules for verb in rule["verbs"]}
+
+
+def any_rule_allows(rules, request):
+    return any(Rule.of(rule).matches(request) for rule in rules)
 
 
 def plural(kind: str) -> str:
@@ -72,8 +80,8 @@ def plural(kind: str) -> str:
 
 
 @cache
-def observing(suite: str) -> frozenset[str]:
-    """The modules that the files with a suite's read-only checks and its fixtures lead to."""
+def read_only_modules(suite: str) -> frozenset[str]:
+    """Returns the modules that a suite's read-only checks and fixtures import, directly or not."""
     catalogue = Catalogue.of([ROOT / "suites" / suite])
     files = {
         ROOT / "suites" / catalogue.places[check]
@@ -81,30 +89,38 @@ def observing(suite: str) -> frozenset[str]:
         if spec.impact == Impact.OBSERVE
     }
     files |= set((ROOT / "suites" / suite).glob("conftest.py"))
-    waiting = [name for path in files for name, _, typing_only in imports(path) if not typing_only]
+
+    pending = [name for path in files for name, _, typing_only in imports(path) if not typing_only]
     in_files = [
         check for check, place in catalogue.places.items() if ROOT / "suites" / place in files
     ]
-    waiting += [function_of(check).partition(":")[0] for check in in_files]
+    pending += [function_of(check).partition(":")[0] for check in in_files]
+
     reached: set[str] = set()
-    while waiting:
-        name = waiting.pop()
-        if name in reached or name not in NAMES or name == "pytest_k8sha" or OTHER_WAYS.match(name):
+    while pending:
+        name = pending.pop()
+        if (
+            name in reached
+            or name not in NAMES
+            or name == "pytest_k8sha"
+            or SHARED_PACKAGES.match(name)
+        ):
             continue
         reached.add(name)
-        waiting += [
+        pending += [
             imported for imported, _, typing_only in imports(NAMES[name]) if not typing_only
         ]
     return frozenset(reached)
 
 
-def readings(name: str) -> set[tuple[str | None, str]]:
+def resources_read_by(name: str) -> set[tuple[str | None, str]]:
     """API group and resource of each kind that a module reads by its name. The group is None where a variable holds
     it."""
     module = vars(importlib.import_module(name))
     pairs = set()
     for match in READ.finditer(NAMES[name].read_text()):
-        version, kind = match[1] or match[3], match[2] or match[4]
+        version = match[1] or match[3]
+        kind = match[2] or match[4]
         try:
             group = str(eval(version, module)).rpartition("/")[0]  # noqa: S307 - a constant of our own module
         except NameError:
@@ -113,118 +129,157 @@ def readings(name: str) -> set[tuple[str | None, str]]:
     return pairs
 
 
-@pytest.mark.parametrize("suite", NAMES_OF_SUITES)
-def test_the_role_of_a_suite_allows_what_its_checks_read(suite: str) -> None:
-    """Each kind that the modules of the read-only checks list by name is in the table."""
-    read = {(module, *pair) for module in observing(suite) for pair in readings(module)}
-    assert read
+@pytest.mark.parametrize("suite", SUITE_NAMES)
+def test_the_role_of_a_suite_allows_what_its_checks_read(suite):
+    read = {
+        (module, *pair) for module in read_only_modules(suite) for pair in resources_read_by(module)
+    }
+
     missing = {
         f"{module} reads {resource}.{group}"
         for module, group, resource in read
         if not allows(suite, group, resource)
     }
+
+    assert read
     assert not missing, f"add to `reads` of the {suite} check: " + "; ".join(sorted(missing))
 
 
-def test_the_role_allows_the_lists_that_prove_a_denial() -> None:
+def test_the_role_allows_the_lists_that_prove_a_denial():
     """TEN-VIS-001 and -002 first list each kind as the administrator: without that right they are inconclusive."""
     proofs = {*visibility.LISTS, *visibility.NEIGHBOUR_LISTS, *HARMLESS}
+
     assert not [pair for pair in proofs if not allows("tenancy", *pair)]
 
 
-def test_the_role_allows_the_storage_systems_that_are_judged() -> None:
-    """Each storage system's kinds are readable."""
+def test_the_role_can_read_the_kinds_of_storage_systems():
     systems = {
         (system.api_version.partition("/")[0], plural(system.kind))
         for system in (*CEPH, *LONGHORN, *MINIO)
     }
+
     assert systems
     assert not [pair for pair in systems if not allows("availability", *pair)]
 
 
-@pytest.mark.parametrize("suite", NAMES_OF_SUITES)
-def test_a_diagnosis_can_be_read_in_each_suite(suite: str) -> None:
+@pytest.mark.parametrize("suite", SUITE_NAMES)
+def test_a_diagnosis_can_be_read_in_each_suite(suite):
     """What a failed check shows of its namespaces is readable; Secrets only where the suite reads them itself."""
     targets = [Target.of(path.format("shop")) for _, path, _ in object_summary.NAMESPACED]
     unreadable = {
         target.resource for target in targets if not allows(suite, target.group, target.resource)
     }
+
     assert unreadable == ({"secrets"} if suite == "failover" else set())
 
 
-def test_the_role_changes_nothing_and_reaches_no_pod() -> None:
-    """It reads, asks the authoriser and impersonates. No rule of the core group covers exec, proxy or the like."""
-    rules = role()["rules"]
-    others = {
-        (verb, resource)
-        for rule in rules
-        for verb in set(rule["verbs"]) - {"get", "list", "watch"}
-        for resource in rule["resources"]
-    }
-    impersonated = {
-        ("impersonate", resource) for resource in ("users", "groups", "serviceaccounts")
-    }
-    assert others == {("create", "subjectaccessreviews"), *impersonated}
-    for part in CONNECTING:
-        for resource in ("pods", "nodes", "services"):
-            assert not any(Rule.of(rule).matches(Pair("get", "", resource, part)) for rule in rules)
+@pytest.fixture(scope="module")
+def default_role():
+    return role()
 
 
-def test_a_suite_gets_its_own_rights_only() -> None:
-    """The role for fleets reads no Secret and impersonates no user; the option takes several suites in one word."""
-    verbs = {verb for rule in role("--suite", "failover")["rules"] for verb in rule["verbs"]}
-    assert verbs == {"get", "list", "watch"}
+def test_besides_reading_the_role_only_reviews_access_and_impersonates(default_role):
+    other_permissions = set()
+    for rule in default_role["rules"]:
+        other_permissions.update(product(set(rule["verbs"]) - READ_VERBS, rule["resources"]))
+
+    assert other_permissions == {
+        ("create", "subjectaccessreviews"),
+        ("impersonate", "users"),
+        ("impersonate", "groups"),
+        ("impersonate", "serviceaccounts"),
+    }
+
+
+@pytest.mark.parametrize("subresource", sorted(CONNECTING))
+@pytest.mark.parametrize("resource", ["pods", "nodes", "services"])
+def test_the_role_cannot_connect_to_workloads_or_nodes(default_role, resource, subresource):
+    assert not any_rule_allows(default_role["rules"], Pair("get", "", resource, subresource))
+
+
+def test_the_failover_role_only_reads():
+    assert verbs_of(role("--suite", "failover")["rules"]) == READ_VERBS
+
+
+def test_the_failover_role_cannot_read_secrets():
     assert not allows("failover", "", "secrets")
-    both = role("--suite", "failover,tenancy", "--name", "nightly")
-    assert both == role("--suite", "failover", "--suite", "tenancy", "--name", "nightly")
-    assert both["metadata"] == {"name": "nightly"}
-    assert json.loads(invoke("rbac", "--json").output) == role()
 
 
-def test_groups_of_custom_resources_are_read_as_a_whole() -> None:
-    """Each named group has one rule, which replaces that for some of its kinds."""
-    rules = role("--api-group", "longhorn.io,example.com", "--api-group", "velero.io")["rules"]
-    granted = [rule["resources"] for rule in rules if "longhorn.io" in rule.get("apiGroups", ())]
-    assert granted == [["*"]]
-    assert sum("velero.io" in rule.get("apiGroups", ()) for rule in rules) == 1
-    assert any(Rule.of(rule).matches(Pair("list", "example.com", "widgets")) for rule in rules)
+def test_suites_can_be_separated_by_commas():
+    assert role("--suite", "failover,tenancy") == role("--suite", "failover", "--suite", "tenancy")
 
 
-def test_only_the_identities_of_a_mapping_may_be_impersonated(tmp_path: Path) -> None:
-    """Users, groups and accounts are named, and so is each group that a request as one of them names."""
-    path = tmp_path / "tenants.yaml"
-    path.write_text(
-        "tenants:\n- name: acme\n  namespaces: [acme-prod]\n  personas:\n"
-        "    admin: {user: alice, groups: [acme-admins]}\n    workload: {serviceAccount: app}\n"
-    )
-    rules = [
-        rule for rule in role("--tenants", str(path))["rules"] if rule["verbs"] == ["impersonate"]
-    ]
-    names = {rule["resources"][0]: set(rule["resourceNames"]) for rule in rules}
-    assert names["users"] == {"alice"}
-    assert names["serviceaccounts"] == {"app"}
-    cluster: Any = None  # the groups of these two are known without one
-    orders = {
-        "admin": PersonaSpec.model_validate({"user": "alice", "groups": ["acme-admins"]}),
-        "workload": PersonaSpec.model_validate({"serviceAccount": "app"}),
+def test_the_name_option_names_the_role():
+    assert role("--name", "nightly")["metadata"] == {"name": "nightly"}
+
+
+def test_json_and_yaml_show_the_same_role(default_role):
+    assert json.loads(invoke("rbac", "--json").output) == default_role
+
+
+@pytest.fixture(scope="module")
+def rules_with_api_groups():
+    return role("--api-group", "longhorn.io,example.com", "--api-group", "velero.io")["rules"]
+
+
+@pytest.mark.parametrize("group", ["longhorn.io", "velero.io"])
+def test_a_named_api_group_gets_one_rule_for_all_resources(rules_with_api_groups, group):
+    [rule] = [rule for rule in rules_with_api_groups if group in rule.get("apiGroups", ())]
+
+    assert rule["resources"] == ["*"]
+
+
+def test_an_api_group_that_no_check_declares_can_be_added(rules_with_api_groups):
+    assert any_rule_allows(rules_with_api_groups, Pair("list", "example.com", "widgets"))
+
+
+PERSONAS = {
+    "admin": {"user": "alice", "groups": ["acme-admins"]},
+    "workload": {"serviceAccount": "app"},
+}
+
+
+@pytest.fixture(scope="module")
+def impersonated_names(tmp_path_factory):
+    """The names that the role for a mapping with `PERSONAS` may impersonate, by resource."""
+    tenant = {"name": "acme", "namespaces": ["acme-prod"], "personas": PERSONAS}
+    path = tmp_path_factory.mktemp("mapping") / "tenants.yaml"
+    path.write_text(yaml.safe_dump({"tenants": [tenant]}))
+
+    rules = role("--tenants", str(path))["rules"]
+    return {
+        rule["resources"][0]: set(rule["resourceNames"])
+        for rule in rules
+        if rule["verbs"] == ["impersonate"]
     }
-    personas = [
-        template.persona(cluster, name, order, "acme-prod") for name, order in orders.items()
-    ]
-    assert names["groups"] == {group for persona in personas for group in persona.groups}
 
 
-def test_personas_with_kubeconfigs_need_no_impersonation() -> None:
-    """Then the role has no such rule at all."""
+def test_only_the_identities_of_a_mapping_may_be_impersonated(impersonated_names):
+    assert impersonated_names["users"] == {"alice"}
+    assert impersonated_names["serviceaccounts"] == {"app"}
+
+
+def test_only_the_groups_that_the_personas_send_may_be_impersonated(impersonated_names):
+    cluster = None  # the groups of these personas do not depend on it
+    groups = set()
+    for name, spec in PERSONAS.items():
+        persona = template.persona(cluster, name, PersonaSpec.model_validate(spec), "acme-prod")
+        groups.update(persona.groups)
+
+    assert impersonated_names["groups"] == groups
+
+
+def test_personas_with_kubeconfigs_need_no_impersonation():
     tenant = mapping.Mapped.model_validate(
         {"name": "acme", "namespaces": ["acme"], "personas": {"admin": {"kubeconfig": "a.yaml"}}}
     )
-    rules = permissions.rules(NAMES_OF_SUITES, mapping.impersonated([tenant]))
-    assert "impersonate" not in {verb for _, rule in rules for verb in rule["verbs"]}
+    rules = permissions.rules(SUITE_NAMES, mapping.impersonated([tenant]))
+
+    assert "impersonate" not in verbs_of(rule for _, rule in rules)
 
 
 @pytest.mark.parametrize(
-    ("words", "problem"),
+    ("arguments", "problem"),
     [
         (
             ["--impact", "exercise"],
@@ -235,10 +290,11 @@ def test_personas_with_kubeconfigs_need_no_impersonation() -> None:
         (["--api-group", "*"], "an API group of custom resources must be a domain name: '*'"),
         (["--tenants", "gone.yaml"], "gone.yaml: cannot be read"),
     ],
+    ids=["unsupported-impact", "unknown-impact", "unknown-suite", "wildcard-group", "missing-file"],
 )
-def test_a_wrong_option_is_one_message(words: list[str], problem: str) -> None:
-    """Bad input ends with exit code 2 and prints no role."""
-    done = invoke("rbac", *words)
-    assert done.exit_code == 2
-    assert problem in done.output
-    assert "ClusterRole" not in done.output
+def test_an_invalid_option_is_a_usage_error_and_prints_no_role(arguments, problem):
+    result = invoke("rbac", *arguments)
+
+    assert result.exit_code == 2
+    assert problem in result.output
+    assert "ClusterRole" not in result.output

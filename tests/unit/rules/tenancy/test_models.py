@@ -1,11 +1,10 @@
-"""Tenancy models: which there are, what they promise, and every mistake of an order or a mapping file, told at once."""
+"""Tenancy models, their promises, and the validation of tenant specs and mapping files."""
 
 from __future__ import annotations
 
 import contextlib
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any
 
 import pytest
 from hypothesis import given
@@ -24,9 +23,10 @@ from pytest_k8sha.rules.tenancy.models.namespace import NamespaceModel
 from pytest_k8sha.rules.tenancy.models.registry import Models
 from pytest_k8sha.rules.tenancy.promises import PROMISES
 
-REGISTRY, MODELS = Registry(), Models()
+REGISTRY = Registry()
+MODELS = Models()
 
-GOOD = """\
+VALID_MAPPING = """\
 tenants:
 - name: acme
   namespaces: [acme-prod, acme-dev]
@@ -52,44 +52,71 @@ users: [{name: u, user: {token: nothing}}]
 """
 
 
-def problems_of(path: Path) -> list[tuple[int, str, str]]:
+def problems_of(path):
     with pytest.raises(FileProblems) as caught:
         mapping.read(path)
-    return sorted(
-        (problem.line, problem.field, problem.message) for problem in caught.value.problems
-    )
+    return caught.value.problems
+
+
+def locations(problems):
+    return sorted((problem.line, problem.field) for problem in problems)
+
+
+def prepare(*specs):
+    return MODELS.prepare([TenantSpec.model_validate(spec) for spec in specs])
 
 
 @pytest.fixture
-def mapped(tmp_path: Path) -> Path:
+def mapping_file(tmp_path: Path) -> Path:
     path = tmp_path / "tenants.yaml"
-    path.write_text(GOOD)
+    path.write_text(VALID_MAPPING)
     (tmp_path / "dev.yaml").write_text(KUBECONFIG)
     return path
 
 
-def test_a_mapping_names_several_tenants(mapped: Path) -> None:
-    """One order stands for every tenant of the file, with its promises, and a name picks one."""
-    acme, globex = MODELS.prepare(
-        [TenantSpec.model_validate({"model": "existing", "mapping": str(mapped)})]
-    )
-    assert (acme.name, acme.namespaces, acme.model) == (
-        "acme",
-        ["acme-prod", "acme-dev"],
-        "existing",
-    )
-    assert acme.personas["developer"].kubeconfig == mapped.parent / "dev.yaml"
+@pytest.fixture
+def mapping_spec(mapping_file):
+    return {"model": "existing", "mapping": str(mapping_file)}
+
+
+def test_a_mapping_expands_to_all_of_its_tenants(mapping_spec):
+    acme, globex = prepare(mapping_spec)
+
+    assert acme.name == "acme"
+    assert acme.namespaces == ["acme-prod", "acme-dev"]
+    assert acme.model == "existing"
+    assert globex.name == "globex"
+
+
+def test_a_kubeconfig_path_is_relative_to_the_mapping(mapping_spec, mapping_file):
+    acme, _ = prepare(mapping_spec)
+
+    assert acme.personas["developer"].kubeconfig == mapping_file.parent / "dev.yaml"
+
+
+def test_a_tenant_has_the_promises_of_its_model_unless_it_lists_its_own(mapping_spec):
+    acme, globex = prepare(mapping_spec)
+
     assert set(acme.promises) == set(PROMISES) - {"lifecycle", "object"}
     assert globex.promises == ["network", "quota"]
-    order = {"model": "existing", "mapping": str(mapped), "name": "globex"}
-    assert [o.name for o in MODELS.prepare([TenantSpec.model_validate(order)])] == ["globex"]
-    again = TenantSpec.model_validate(acme.model_dump(mode="json"))
-    assert MODELS.prepare([again]) == [again]
 
 
-def test_every_mistake_of_a_mapping_has_its_line(mapped: Path) -> None:
-    """Names that are no labels, personas that cannot be used, unknown promises, unknown keys."""
-    mapped.write_text(
+def test_a_name_selects_one_tenant_of_a_mapping(mapping_spec):
+    [tenant] = prepare({**mapping_spec, "name": "globex"})
+
+    assert tenant.name == "globex"
+
+
+def test_preparing_a_stored_spec_again_changes_nothing(mapping_spec):
+    acme, _ = prepare(mapping_spec)
+    stored = TenantSpec.model_validate(acme.model_dump(mode="json"))
+
+    assert MODELS.prepare([stored]) == [stored]
+
+
+@pytest.fixture
+def mapping_problems(mapping_file):
+    mapping_file.write_text(
         "tenants:\n"
         "- name: Acme_Corp\n"  # 2
         "  namespaces: [Acme]\n"  # 3
@@ -99,8 +126,11 @@ def test_every_mistake_of_a_mapping_has_its_line(mapped: Path) -> None:
         "  promisses: []\n"  # 7
         "  promises: [speed]\n"  # 8
     )
-    found = problems_of(mapped)
-    assert [(line, field) for line, field, _ in found] == [
+    return problems_of(mapping_file)
+
+
+def test_every_problem_of_a_mapping_is_reported_with_its_line(mapping_problems):
+    assert locations(mapping_problems) == [
         (2, "tenants.0.name"),
         (3, "tenants.0.namespaces"),
         (5, "tenants.0.personas.admin"),
@@ -108,56 +138,63 @@ def test_every_mistake_of_a_mapping_has_its_line(mapped: Path) -> None:
         (7, "tenants.0.promisses"),
         (8, "tenants.0.promises"),
     ]
-    reported = {line: message for line, _, message in found}
+
+
+def test_every_problem_of_a_mapping_is_explained(mapping_problems):
+    reported = {problem.line: problem.message for problem in mapping_problems}
+
     assert reported[2] == "'Acme_Corp': a lower-case DNS label of at most 32 characters is expected"
     assert "this persona has no identity" in reported[5]
     assert "user and serviceAccount are given" in reported[6]
     assert "quota, limits, network" in reported[8]
 
 
-def test_what_two_tenants_share_is_reported(mapped: Path) -> None:
-    """Tenants in one namespace are not apart; a kubeconfig that is not there, or lacks the context, has its line."""
-    text = (
-        GOOD.replace("[globex]", "[acme-dev]")
-        .replace("name: globex", "name: acme")
-        .replace("dev.yaml", "gone.yaml")
-    )
-    mapped.write_text(text)
-    reported = problems_of(mapped)
-    assert [(line, field) for line, field, _ in reported if field] == [
-        (9, "tenants.1.name"),
-        (10, "tenants.1.namespaces"),
-    ]
-    assert any("cannot be read" in message for _, _, message in reported)
-    mapped.write_text(GOOD.replace("context: dev", "context: test"))
-    ((line, field, message),) = problems_of(mapped)
-    assert (line, field) == (6, "tenants.0.personas.developer.context")
-    assert "unknown kubeconfig context: 'test'" in message
+def test_duplicates_and_a_missing_kubeconfig_are_reported_together(mapping_file):
+    text = VALID_MAPPING.replace("name: globex", "name: acme")
+    text = text.replace("[globex]", "[acme-dev]")
+    text = text.replace("dev.yaml", "missing.yaml")
+    mapping_file.write_text(text)
+
+    problems = problems_of(mapping_file)
+
+    of_fields = [problem for problem in problems if problem.field]
+
+    assert locations(of_fields) == [(9, "tenants.1.name"), (10, "tenants.1.namespaces")]
+    assert any("cannot be read" in problem.message for problem in problems)
+
+
+def test_an_unknown_context_is_reported_with_its_line(mapping_file):
+    mapping_file.write_text(VALID_MAPPING.replace("context: dev", "context: test"))
+
+    [problem] = problems_of(mapping_file)
+
+    assert problem.line == 6
+    assert problem.field == "tenants.0.personas.developer.context"
+    assert "unknown kubeconfig context: 'test'" in problem.message
 
 
 @pytest.mark.parametrize(
     "text", ["", "[]", "tenants", "tenants:", "tenants: {}", "tenants: [acme]", "a: [", "- \t"]
 )
-def test_a_mapping_of_another_form(tmp_path: Path, text: str) -> None:
-    """Whatever else the file holds, the answer names the file and at least one problem."""
+def test_a_malformed_mapping_is_rejected(tmp_path, text):
     path = tmp_path / "tenants.yaml"
     path.write_text(text)
+
     assert problems_of(path)
 
 
 @given(text=st.text(alphabet="tenamspc: {}[]\n-'\"&*!|>#%\té\0", max_size=60))
-def test_no_text_leads_to_anything_but_problems(
-    tmp_path_factory: pytest.TempPathFactory, text: str
-) -> None:
-    """No text makes the reader fail with anything but `FileProblems`."""
+def test_arbitrary_text_raises_only_file_problems(tmp_path_factory, text):
     path = tmp_path_factory.mktemp("mapping") / "tenants.yaml"
     path.write_text(text)
+
     with contextlib.suppress(FileProblems):
         mapping.read(path)
 
 
-def test_a_model_that_does_not_exist(tmp_path: Path) -> None:
-    """The allowed names are said, with the line in the file; so is a key that the model does not read."""
+@pytest.fixture
+def fleet_problems(tmp_path):
+    """The messages for a file with three invalid tenants, by line and field."""
     path = tmp_path / "fleet.yaml"
     path.write_text(
         "clusters:\n"
@@ -169,34 +206,59 @@ def test_a_model_that_does_not_exist(tmp_path: Path) -> None:
     )
     with pytest.raises(FileProblems) as caught:
         from_file(path, REGISTRY, MODELS)
-    found = {(p.line, p.field): p.message for p in caught.value.problems}
-    model = found[4, "clusters.east.tenants.0.model"]
-    assert "did you mean 'namespace'?" in model
-    assert all(name in model for name in MODELS.names)
-    assert "unknown key 'mapping'" in found[5, "clusters.east.tenants.1.mapping"]
-    assert "does not exist" in found[6, "clusters.east.tenants.2.mapping"]
+    return {(p.line, p.field): p.message for p in caught.value.problems}
 
 
-def test_models_are_named_on_the_command_line(mapped: Path) -> None:
-    """``tenants=MODEL[:ARGUMENT]``: two tenants of the model's own template, or those of a mapping."""
-    two = from_options(["east=local,tenants=namespace"], REGISTRY, MODELS).clusters["east"].tenants
-    assert [(o.model, o.template) for o in two] == [
-        ("namespace", bundled("fixtures", "tenants", "good"))
-    ] * 2
-    assert len({o.name for o in MODELS.prepare(two)}) == 2
-    (one,) = (
-        from_options([f"prod=context:x,tenants=existing:{mapped}"], REGISTRY, MODELS)
-        .clusters["prod"]
-        .tenants
-    )
-    assert [o.name for o in MODELS.prepare([one])] == ["acme", "globex"]
-    for text, said in (("namspace", "did you mean 'namespace'"), ("existing", "needs its mapping")):
-        with pytest.raises(UsageError, match=said):
-            from_options([f"east=local,tenants={text}"], REGISTRY, MODELS)
+def test_an_unknown_model_is_reported_with_the_known_ones(fleet_problems):
+    message = fleet_problems[4, "clusters.east.tenants.0.model"]
+
+    assert "did you mean 'namespace'?" in message
+    assert all(name in message for name in MODELS.names)
+
+
+def test_a_key_of_another_model_is_reported(fleet_problems):
+    assert "unknown key 'mapping'" in fleet_problems[5, "clusters.east.tenants.1.mapping"]
+
+
+def test_a_missing_mapping_file_is_reported(fleet_problems):
+    assert "does not exist" in fleet_problems[6, "clusters.east.tenants.2.mapping"]
+
+
+def tenants_of_option(value):
+    return from_options([f"east={value}"], REGISTRY, MODELS).clusters["east"].tenants
+
+
+def test_the_namespace_option_gives_two_tenants_of_the_bundled_template():
+    first, second = tenants_of_option("local,tenants=namespace")
+
+    assert first.model == second.model == "namespace"
+    assert first.template == second.template == bundled("fixtures", "tenants", "good")
+
+
+def test_generated_tenants_get_different_names():
+    first, second = MODELS.prepare(tenants_of_option("local,tenants=namespace"))
+
+    assert first.name != second.name
+
+
+def test_the_existing_option_gives_the_tenants_of_a_mapping(mapping_file):
+    [spec] = tenants_of_option(f"context:x,tenants=existing:{mapping_file}")
+
+    assert [tenant.name for tenant in MODELS.prepare([spec])] == ["acme", "globex"]
 
 
 @pytest.mark.parametrize(
-    ("order", "said"),
+    ("value", "message"),
+    [("namspace", "did you mean 'namespace'"), ("existing", "needs its mapping")],
+    ids=["unknown-model", "no-mapping"],
+)
+def test_an_invalid_tenants_option_is_rejected(value, message):
+    with pytest.raises(UsageError, match=message):
+        tenants_of_option(f"local,tenants={value}")
+
+
+@pytest.mark.parametrize(
+    ("spec", "message"),
     [
         ({"model": "existing"}, "needs a mapping"),
         ({"model": "existing", "name": "a", "template": "."}, "has no template"),
@@ -211,65 +273,87 @@ def test_models_are_named_on_the_command_line(mapped: Path) -> None:
             "makes no such promise",
         ),
     ],
+    ids=[
+        "no-mapping",
+        "unexpected-template",
+        "no-personas",
+        "no-name",
+        "unknown-promise",
+        "unsupported-promise",
+    ],
 )
-def test_an_order_that_cannot_be_meant(order: dict[str, Any], said: str) -> None:
-    """Each is refused before any cluster is touched, with its value and what is allowed."""
-    with pytest.raises(UsageError, match=said):
-        MODELS.prepare([TenantSpec.model_validate(order)])
+def test_an_invalid_tenant_spec_is_rejected(spec, message):
+    with pytest.raises(UsageError, match=message):
+        prepare(spec)
 
 
-def test_two_tenants_share_nothing() -> None:
-    """Neither a name nor a namespace."""
-    one = {"personas": {"viewer": {"user": "u"}}}
-    orders = [
-        TenantSpec.model_validate({**one, "name": name, "namespaces": ["shared"]})
-        for name in ("a", "b")
-    ]
+def in_shared_namespace(name):
+    return {"name": name, "namespaces": ["shared"], "personas": {"viewer": {"user": "u"}}}
+
+
+def test_two_tenants_cannot_share_a_namespace():
     with pytest.raises(UsageError, match=r"two tenants share a namespace.*'shared'"):
-        MODELS.prepare(orders)
+        prepare(in_shared_namespace("a"), in_shared_namespace("b"))
+
+
+def test_two_tenants_cannot_share_a_name():
     with pytest.raises(UsageError, match="two tenants have the same name: 'a'"):
-        MODELS.prepare([orders[0], orders[0]])
+        prepare(in_shared_namespace("a"), in_shared_namespace("a"))
 
 
-class Other(NamespaceModel):
+class PluginModel(NamespaceModel):
     """A model as a plugin adds it."""
 
     name = "other"
     options: type[BaseModel] = NoKeys
 
 
-def test_plugins_add_models() -> None:
-    """A further model is found by its name; one that takes a known name, or promises unknown words, is refused."""
-    assert Models([Other()]).names == sorted([*MODELS.names, "other"])
+def test_a_plugin_can_add_a_model():
+    assert Models([PluginModel()]).names == sorted([*MODELS.names, "other"])
+
+
+def test_a_plugin_cannot_reuse_the_name_of_a_model():
     with pytest.raises(UsageError, match="two tenancy models have the same name: 'namespace'"):
         Models([NamespaceModel()])
-    boastful = Other()
-    boastful.promises = frozenset({"speed"})  # type: ignore[misc]
+
+
+def test_a_model_cannot_declare_an_unknown_promise():
+    model = PluginModel()
+    model.promises = frozenset({"speed"})
+
     with pytest.raises(UsageError, match="declares an unknown promise: 'speed'"):
-        Models([boastful])
+        Models([model])
 
 
-def test_every_promise_is_asked_for() -> None:
-    """Each word is asked for by a check of the suites, and each word that a check asks for is known."""
+def test_the_bundled_checks_cover_the_known_promises_and_no_others():
     checks = Catalogue.of([bundled("suites", "tenancy")]).checks.values()
-    asked = {word for check in checks for word in check.promises}
-    check_promises(asked)
-    assert asked >= set(PROMISES) - {"object"}
+    required = {promise for check in checks for promise in check.promises}
+
+    check_promises(required)  # raises for an unknown one
+
+    assert required >= set(PROMISES) - {"object"}
+
+
+def test_a_check_cannot_require_an_unknown_promise():
     with pytest.raises(UsageError, match="unknown promise"):
         check_promises(["speed"])
 
 
-def test_a_new_quota_is_waited_for() -> None:
-    """Until its controller has counted, it bounds nothing: a check that came sooner would find it open."""
-    spec = {"spec": {"hard": {"pods": "1"}}, "metadata": {"name": "all"}}
-    looks = iter([[spec], [{**spec, "status": {}}], [{**spec, "status": {"hard": {"pods": "1"}}}]])
-    cluster: Any = SimpleNamespace(resource=lambda *_: SimpleNamespace(list=lambda _: next(looks)))
+def test_a_new_quota_is_polled_until_it_has_a_status():
+    """A quota limits nothing until its controller has written the status."""
+    quota = {"metadata": {"name": "all"}, "spec": {"hard": {"pods": "1"}}}
+    states = [quota, {**quota, "status": {}}, {**quota, "status": {"hard": {"pods": "1"}}}]
+    quotas = SimpleNamespace(list=lambda _: [states.pop(0)])
+    cluster = SimpleNamespace(resource=lambda *_: quotas)
+
     template.await_quotas(cluster, "acme")
-    assert list(looks) == []
+
+    assert states == []
 
 
-def test_an_unknown_placeholder_in_the_tenant_file_is_reported(tmp_path: Path) -> None:
+def test_an_unknown_placeholder_in_the_tenant_file_is_reported(tmp_path):
     path = tmp_path / "tenant.yaml"
     path.write_text("namespaces: ['${tenent}']\n")
+
     with pytest.raises(FileProblems, match=r"\$\{tenent\}.*tenant"):
         template.read(path, {"tenant": "acme"})

@@ -1,4 +1,4 @@
-"""Spread: what a manifest asks for, and what became of it."""
+"""The spread of replicas over nodes and zones: as the manifest requires it, and as the pods run."""
 
 from __future__ import annotations
 
@@ -45,102 +45,111 @@ def anti(key: str, how: str = "required", selector: Any = MINE) -> dict[str, Any
     }
 
 
+def constrained(*constraints):
+    return {"topologySpreadConstraints": list(constraints)}
+
+
+def verdict_list(findings):
+    return [finding.verdict for finding in findings]
+
+
+def constraint_findings(pod):
+    """Returns the finding for nodes and that for zones, for three replicas on nine nodes."""
+    return list(spread.spread_constraints(inventory(workload(pod=pod), nodes=nodes(9))))
+
+
+def failure_codes(findings):
+    return [finding.code.partition(":")[0] for finding in bad(findings)]
+
+
 @pytest.mark.parametrize(
-    ("pod", "over_nodes", "over_zones", "code"),
+    "pod",
     [
-        ({}, Verdict.FAILED, Verdict.FAILED, "missing-spread-constraint"),
-        (
-            {"topologySpreadConstraints": [constraint(HOSTNAME), constraint(ZONE)]},
-            Verdict.PASSED,
-            Verdict.PASSED,
-            "",
-        ),
-        (
-            {"topologySpreadConstraints": [constraint(HOSTNAME)]},
-            Verdict.PASSED,
-            Verdict.FAILED,
-            "missing-spread-constraint",
-        ),
-        (
-            {
-                "topologySpreadConstraints": [
-                    constraint(HOSTNAME, whenUnsatisfiable="ScheduleAnyway")
-                ]
-            },
-            Verdict.FAILED,
-            Verdict.FAILED,
-            "spread-not-enforced",
-        ),
-        (
-            {
-                "topologySpreadConstraints": [
-                    constraint(HOSTNAME, maxSkew=3),
-                    constraint(ZONE, maxSkew=3),
-                ]
-            },
-            Verdict.FAILED,
-            Verdict.FAILED,
-            "spread-not-enforced",
-        ),
-        (
-            {
-                "topologySpreadConstraints": [
-                    constraint(HOSTNAME, maxSkew=3),
-                    constraint(ZONE, maxSkew=2),
-                ]
-            },
-            Verdict.PASSED,
-            Verdict.PASSED,
-            "",
-        ),
-        ({"affinity": anti(ZONE)}, Verdict.PASSED, Verdict.PASSED, ""),
-        (
-            {"topologySpreadConstraints": [constraint(HOSTNAME, labelSelector=OTHERS)]},
-            Verdict.FAILED,
-            Verdict.FAILED,
-            "spread-selector-mismatch",
-        ),
-        (
-            {"topologySpreadConstraints": [constraint(HOSTNAME, labelSelector=None)]},
-            Verdict.FAILED,
-            Verdict.FAILED,
-            "spread-selector-mismatch",
-        ),
-        ({"affinity": anti(HOSTNAME)}, Verdict.PASSED, Verdict.FAILED, "missing-spread-constraint"),
-        (
-            {"affinity": anti(HOSTNAME, "preferred")},
-            Verdict.FAILED,
-            Verdict.FAILED,
-            "spread-not-enforced",
-        ),
-        (
-            {"affinity": anti(ZONE, selector=OTHERS)},
-            Verdict.FAILED,
-            Verdict.FAILED,
-            "spread-selector-mismatch",
-        ),
+        constrained(constraint(HOSTNAME), constraint(ZONE)),
+        constrained(constraint(HOSTNAME, maxSkew=3), constraint(ZONE, maxSkew=2)),
+        {"affinity": anti(ZONE)},
+    ],
+    ids=["both-constraints", "only-zone-skew-below-replicas", "zone-anti-affinity"],
+)
+def test_required_spread_over_zones_passes_for_nodes_too(pod):
+    assert verdict_list(constraint_findings(pod)) == [Verdict.PASSED, Verdict.PASSED]
+
+
+@pytest.mark.parametrize(
+    "pod",
+    [constrained(constraint(HOSTNAME)), {"affinity": anti(HOSTNAME)}],
+    ids=["constraint", "anti-affinity"],
+)
+def test_required_spread_over_nodes_alone_fails_for_zones(pod):
+    findings = constraint_findings(pod)
+
+    assert verdict_list(findings) == [Verdict.PASSED, Verdict.FAILED]
+    assert "missing-spread-constraint" in failure_codes(findings)
+
+
+def test_a_workload_without_constraints_fails():
+    findings = constraint_findings({})
+
+    assert verdict_list(findings) == [Verdict.FAILED, Verdict.FAILED]
+    assert "missing-spread-constraint" in failure_codes(findings)
+
+
+@pytest.mark.parametrize(
+    "pod",
+    [
+        constrained(constraint(HOSTNAME, whenUnsatisfiable="ScheduleAnyway")),
+        constrained(constraint(HOSTNAME, maxSkew=3), constraint(ZONE, maxSkew=3)),
+        {"affinity": anti(HOSTNAME, "preferred")},
+    ],
+    ids=["schedule-anyway", "skew-equals-replicas", "preferred"],
+)
+def test_spread_that_the_scheduler_does_not_enforce_fails(pod):
+    findings = constraint_findings(pod)
+
+    assert verdict_list(findings) == [Verdict.FAILED, Verdict.FAILED]
+    assert "spread-not-enforced" in failure_codes(findings)
+
+
+@pytest.mark.parametrize(
+    "pod",
+    [
+        constrained(constraint(HOSTNAME, labelSelector=OTHERS)),
+        constrained(constraint(HOSTNAME, labelSelector=None)),
+        {"affinity": anti(ZONE, selector=OTHERS)},
+    ],
+    ids=["constraint", "no-selector", "anti-affinity"],
+)
+def test_a_selector_that_misses_the_workloads_own_pods_fails(pod):
+    findings = constraint_findings(pod)
+
+    assert verdict_list(findings) == [Verdict.FAILED, Verdict.FAILED]
+    assert "spread-selector-mismatch" in failure_codes(findings)
+
+
+@pytest.mark.parametrize(
+    ("node_names", "verdict"),
+    [
+        pytest.param(["node-0", "node-1", "node-2"], Verdict.NOT_EVALUATED, id="three-zones"),
+        pytest.param(["node-0", "node-3", "node-6"], Verdict.FAILED, id="one-zone"),
     ],
 )
-def test_only_a_binding_wish_about_its_own_pods_counts(
-    pod: dict[str, Any], over_nodes: Verdict, over_zones: Verdict, code: str
-) -> None:
-    """ScheduleAnyway, preferred, a skew of all three and a selector that misses are no promise; each is told apart."""
-    seen = list(spread.spread_constraints(inventory(workload(pod=pod), nodes=nodes(9))))
-    assert [one.verdict for one in seen] == [over_nodes, over_zones]
-    assert not code or code in [one.code.partition(":")[0] for one in bad(seen)]
-
-
-@pytest.mark.parametrize(
-    ("places", "verdict"), [((0, 1, 2), Verdict.NOT_EVALUATED), ((0, 3, 6), Verdict.FAILED)]
-)
-def test_required_over_nodes_and_preferred_over_zones(
-    places: tuple[int, ...], verdict: Verdict
-) -> None:
-    """That is a note while the replicas run in several zones, and a failure over zones alone once they do not."""
+def test_preferred_zone_spread_fails_only_if_the_replicas_share_a_zone(node_names, verdict):
     affinity = anti(HOSTNAME)["podAntiAffinity"] | anti(ZONE, "preferred")["podAntiAffinity"]
     web = workload(pod={"affinity": {"podAntiAffinity": affinity}})
-    found = inventory(web, nodes=nodes(9), pods=pods(web, *(f"node-{place}" for place in places)))
-    assert [one.verdict for one in spread.spread_constraints(found)] == [Verdict.PASSED, verdict]
+    cluster = inventory(web, nodes=nodes(9), pods=pods(web, *node_names))
+
+    over_nodes, over_zones = spread.spread_constraints(cluster)
+
+    assert over_nodes.verdict is Verdict.PASSED
+    assert over_zones.verdict is verdict
+
+
+def bound_claim(name, key, value):
+    """Returns a claim and its volume, which only nodes with this label can mount."""
+    terms = [{"matchExpressions": [{"key": key, "operator": "In", "values": [value]}]}]
+    volume = thing("PersistentVolume", nodeAffinity={"required": {"nodeSelectorTerms": terms}})
+    volume["metadata"] = {"name": f"disk-{name}"}
+    return [thing("PersistentVolumeClaim", name, volumeName=f"disk-{name}"), volume]
 
 
 @pytest.mark.parametrize(
@@ -150,84 +159,103 @@ def test_required_over_nodes_and_preferred_over_zones(
         (HOSTNAME, ["node-0", "node-3"], [Verdict.PASSED, Verdict.FAILED]),
         (ZONE, ["zone-0", "zone-0"], [Verdict.FAILED, Verdict.FAILED]),
     ],
+    ids=["two-zones", "two-nodes-in-one-zone", "one-zone"],
 )
-def test_volumes_keep_replicas_apart(key: str, values: list[str], expected: list[Verdict]) -> None:
-    """Replicas whose volumes are in two zones, or on two nodes, cannot share one."""
-    db = workload(kind="StatefulSet", replicas=2)
-    running, objects = pods(db, "node-0", "node-3"), []
-    for index, (pod, value) in enumerate(zip(running, values, strict=True)):
-        pod["spec"]["volumes"] = [{"persistentVolumeClaim": {"claimName": f"data-{index}"}}]
-        terms = [{"matchExpressions": [{"key": key, "operator": "In", "values": [value]}]}]
-        volume = thing("PersistentVolume", nodeAffinity={"required": {"nodeSelectorTerms": terms}})
-        claim = thing("PersistentVolumeClaim", f"data-{index}", volumeName=f"disk-{index}")
-        objects += [claim, volume | {"metadata": {"name": f"disk-{index}"}}]
-    found = inventory(db, nodes=nodes(6), pods=running)
-    found.objects = lambda _, kind: [obj for obj in objects if obj["kind"] == kind]
-    assert [one.verdict for one in spread.spread_constraints(found)] == expected
+def test_the_node_affinity_of_volumes_counts_as_required_spread(key, values, expected):
+    database = workload(kind="StatefulSet", replicas=2)
+    first, second = pods(database, "node-0", "node-3")
+    first["spec"]["volumes"] = [{"persistentVolumeClaim": {"claimName": "data-0"}}]
+    second["spec"]["volumes"] = [{"persistentVolumeClaim": {"claimName": "data-1"}}]
+
+    storage = bound_claim("data-0", key, values[0]) + bound_claim("data-1", key, values[1])
+    cluster = inventory(database, nodes=nodes(6), pods=[first, second])
+    cluster.objects = lambda _, kind: [obj for obj in storage if obj["kind"] == kind]
+
+    assert verdict_list(spread.spread_constraints(cluster)) == expected
 
 
-def test_one_zone_is_no_matter_of_zones() -> None:
-    """On a cluster with one zone the rule about zones does not apply; one replica has nothing to spread."""
-    found = inventory(workload(), workload("one", replicas=1), nodes=nodes(3, zones=1))
-    assert list(verdicts(spread.spread_constraints(found)).values()) == [
-        Verdict.FAILED,
-        Verdict.NOT_EVALUATED,
-        Verdict.NOT_EVALUATED,
-    ]
+def test_zone_spread_is_not_evaluated_in_a_cluster_with_one_zone():
+    cluster = inventory(workload(), nodes=nodes(3, zones=1))
+
+    over_nodes, over_zones = spread.spread_constraints(cluster)
+
+    assert over_nodes.verdict is Verdict.FAILED
+    assert over_zones.verdict is Verdict.NOT_EVALUATED
 
 
-def test_a_lost_zone_must_not_count_as_empty() -> None:
-    """The default nodeTaintsPolicy keeps replacements Pending; a constraint that does not bind does no harm."""
-    keep = constraint(ZONE)
-    del keep["nodeTaintsPolicy"]
-    soft = {**keep, "whenUnsatisfiable": "ScheduleAnyway"}
-    for constraints, verdict in (
-        ([keep], Verdict.FAILED),
-        ([soft], Verdict.PASSED),
-        ([constraint(ZONE)], Verdict.PASSED),
-    ):
-        seen = list(
-            spread.replaceable(inventory(workload(pod={"topologySpreadConstraints": constraints})))
-        )
-        assert [one.verdict for one in seen] == [verdict]
+def test_the_spread_of_a_single_replica_is_not_evaluated():
+    cluster = inventory(workload(replicas=1), nodes=nodes(3, zones=1))
+
+    assert verdict_list(spread.spread_constraints(cluster)) == [Verdict.NOT_EVALUATED]
 
 
-def test_required_anti_affinity_needs_one_place_more() -> None:
-    """Three replicas on three nodes cannot be replaced; on four they can."""
-    found = workload(pod={"affinity": anti(HOSTNAME)})
-    assert [one.verdict for one in spread.replaceable(inventory(found))] == [Verdict.FAILED]
-    assert [
-        one.verdict for one in spread.replaceable(inventory(found, nodes=nodes(4, zones=4)))
-    ] == [Verdict.PASSED]
+def replacement_verdict(subject, **cluster):
+    [finding] = spread.replaceable(inventory(subject, **cluster))
+    return finding.verdict
 
 
-def test_a_node_that_refuses_its_pods_is_no_place_for_a_replacement() -> None:
-    """A tainted control plane beside three nodes leaves no room for a fourth pod, unless the pods tolerate the taint:
-    by their template, or by what admission gave them."""
-    made, four = workload(pod={"affinity": anti(HOSTNAME)}), nodes(4, zones=4)
-    four[3]["spec"] = {"taints": [{"key": CONTROL_PLANE, "effect": "NoSchedule"}]}
-    tolerations = [{"key": CONTROL_PLANE, "operator": "Exists"}]
-    assert [one.verdict for one in spread.replaceable(inventory(made, nodes=four))] == [
-        Verdict.FAILED
-    ]
-    tolerant = workload(pod={"affinity": anti(HOSTNAME), "tolerations": tolerations})
-    assert [one.verdict for one in spread.replaceable(inventory(tolerant, nodes=four))] == [
-        Verdict.PASSED
-    ]
-    admitted = pods(made, "node-0")
-    admitted[0]["spec"]["tolerations"] = tolerations
-    assert [
-        one.verdict for one in spread.replaceable(inventory(made, nodes=four, pods=admitted))
-    ] == [Verdict.PASSED]
+@pytest.mark.parametrize(
+    ("action", "verdict"), [("DoNotSchedule", Verdict.FAILED), ("ScheduleAnyway", Verdict.PASSED)]
+)
+def test_the_default_taints_policy_blocks_replacements_if_spread_is_required(action, verdict):
+    """The scheduler counts the lost zone as empty, so replacements stay Pending."""
+    over_zones = constraint(ZONE, whenUnsatisfiable=action)
+    del over_zones["nodeTaintsPolicy"]
+
+    assert replacement_verdict(workload(pod=constrained(over_zones))) is verdict
 
 
-def test_placement_counts_ready_pods_where_they_are() -> None:
-    """Three on one node are a breach for nodes and zones; pods that are not ready do not count."""
-    web, api = workload(), workload("api")
+def test_a_constraint_that_honors_taints_allows_replacements():
+    web = workload(pod=constrained(constraint(ZONE, nodeTaintsPolicy="Honor")))
+
+    assert replacement_verdict(web) is Verdict.PASSED
+
+
+@pytest.mark.parametrize(("count", "verdict"), [(3, Verdict.FAILED), (4, Verdict.PASSED)])
+def test_required_anti_affinity_needs_a_spare_node(count, verdict):
+    web = workload(replicas=3, pod={"affinity": anti(HOSTNAME)})
+
+    assert replacement_verdict(web, nodes=nodes(count, zones=count)) is verdict
+
+
+TOLERATE_CONTROL_PLANE = [{"key": CONTROL_PLANE, "operator": "Exists"}]
+
+
+def three_workers_and_control_plane():
+    *workers, control_plane = nodes(4, zones=4)
+    control_plane["spec"] = {"taints": [{"key": CONTROL_PLANE, "effect": "NoSchedule"}]}
+    return [*workers, control_plane]
+
+
+def test_a_tainted_node_is_not_a_spare_node():
+    web = workload(pod={"affinity": anti(HOSTNAME)})
+
+    assert replacement_verdict(web, nodes=three_workers_and_control_plane()) is Verdict.FAILED
+
+
+def test_a_node_whose_taint_the_template_tolerates_is_a_spare_node():
+    web = workload(pod={"affinity": anti(HOSTNAME), "tolerations": TOLERATE_CONTROL_PLANE})
+
+    assert replacement_verdict(web, nodes=three_workers_and_control_plane()) is Verdict.PASSED
+
+
+def test_a_toleration_that_admission_added_counts_too():
+    web = workload(pod={"affinity": anti(HOSTNAME)})
+    [pod] = pods(web, "node-0")
+    pod["spec"]["tolerations"] = TOLERATE_CONTROL_PLANE
+
+    verdict = replacement_verdict(web, nodes=three_workers_and_control_plane(), pods=[pod])
+
+    assert verdict is Verdict.PASSED
+
+
+def test_placement_fails_if_all_ready_pods_share_a_node():
+    web = workload()
+    api = workload("api")
     together = [*pods(web, "node-0", "node-0", "node-0"), *pods(web, "node-1", ready=False)]
-    found = inventory(web, api, pods=[*together, *pods(api, "node-1", "node-2")])
-    seen = verdicts(spread.placement(found))
-    assert seen == {
+    cluster = inventory(web, api, pods=[*together, *pods(api, "node-1", "node-2")])
+
+    assert verdicts(spread.placement(cluster)) == {
         "Deployment shop/web over nodes": Verdict.FAILED,
         "Deployment shop/web over zones": Verdict.FAILED,
         "Deployment shop/api over nodes": Verdict.PASSED,
@@ -235,80 +263,94 @@ def test_placement_counts_ready_pods_where_they_are() -> None:
     }
 
 
-def test_no_pod_anywhere_is_a_breach() -> None:
-    """A workload whose pods are all Pending does not pass as spread."""
-    seen = bad(spread.placement(inventory(workload())))
-    assert len(seen) == 2
-    assert "ready: none" in seen[0].seen
+def test_placement_fails_without_a_ready_pod():
+    failures = bad(spread.placement(inventory(workload())))
+
+    assert len(failures) == 2
+    assert "ready: none" in failures[0].seen
+
+
+def test_node_and_zone_loss_fail_without_a_ready_pod():
     assert len(bad(spread.losses(inventory(workload())))) == 2
 
 
-def test_the_worst_loss_is_named() -> None:
-    """Two of three on one node: its loss leaves one, too few for minAvailable 2, enough for a maxUnavailable."""
+def two_of_three_on_one_node(disruption_budget):
     web = workload()
-    placed = pods(web, "node-0", "node-0", "node-1")
-    strict = inventory(web, pods=placed, budgets=[budget(minAvailable=2)])
-    first = bad(spread.losses(strict))[0]
-    assert first.subject == "Deployment shop/web without node node-0"
-    assert (first.code, "1 of 3" in first.seen) == ("below-min-available:node", True)
-    assert not bad(spread.losses(inventory(web, pods=placed, budgets=[budget(maxUnavailable=1)])))
+    return inventory(web, pods=pods(web, "node-0", "node-0", "node-1"), budgets=[disruption_budget])
 
 
-def test_pods_that_are_being_deleted_do_not_count() -> None:
-    """A terminating pod carries no service any more."""
+def test_the_node_whose_loss_violates_min_available_is_named():
+    cluster = two_of_three_on_one_node(budget(minAvailable=2))
+
+    failure = bad(spread.losses(cluster))[0]
+
+    assert failure.subject == "Deployment shop/web without node node-0"
+    assert failure.code == "below-min-available:node"
+    assert "1 of 3" in failure.seen
+
+
+def test_with_max_unavailable_one_surviving_replica_is_enough():
+    cluster = two_of_three_on_one_node(budget(maxUnavailable=1))
+
+    assert not bad(spread.losses(cluster))
+
+
+def test_terminating_pods_do_not_count():
     web = workload()
     placed = pods(web, "node-0", "node-1")
     placed[0]["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
+
     assert spread.placed(inventory(web, pods=placed), web, HOSTNAME) == {"node-1": 1}
 
 
-def test_a_cordoned_node_is_still_in_its_zone() -> None:
-    """Two replicas in one zone stay that when one of their nodes takes no pods any more."""
-    web, four = workload(replicas=2), nodes(4, zones=2)
-    found = inventory(web, nodes=four[1:], resting=four[:1], pods=pods(web, "node-0", "node-2"))
-    assert verdicts(spread.placement(found))["Deployment shop/web over zones"] is Verdict.FAILED
-    assert [one.subject for one in bad(spread.losses(found))] == [
-        "Deployment shop/web without zone zone-0"
-    ]
+@pytest.fixture(
+    params=[["node-0"], ["node-1", "node-3"]], ids=["own-node-cordoned", "other-zone-down"]
+)
+def replicas_in_one_zone(request):
+    """Two replicas in the first of two zones, while some nodes are unschedulable."""
+    web = workload(replicas=2)
+    by_name = {node["metadata"]["name"]: node for node in nodes(4, zones=2)}
+    unschedulable = [by_name.pop(name) for name in request.param]
+    return inventory(
+        web, nodes=list(by_name.values()), resting=unschedulable, pods=pods(web, "node-0", "node-2")
+    )
 
 
-def test_a_zone_that_is_down_is_still_a_zone() -> None:
-    """While one of two zones takes no pods, all replicas are in the other one: that is a breach, not one zone less."""
-    web, four = workload(replicas=2), nodes(4, zones=2)
-    found = inventory(web, nodes=four[::2], resting=four[1::2], pods=pods(web, "node-0", "node-2"))
-    assert verdicts(spread.placement(found))["Deployment shop/web over zones"] is Verdict.FAILED
-    assert [one.subject for one in bad(spread.losses(found))] == [
-        "Deployment shop/web without zone zone-0"
-    ]
+def test_placement_counts_the_zones_of_unschedulable_nodes(replicas_in_one_zone):
+    by_subject = verdicts(spread.placement(replicas_in_one_zone))
+
+    assert by_subject["Deployment shop/web over zones"] is Verdict.FAILED
 
 
+def test_zone_loss_counts_the_zones_of_unschedulable_nodes(replicas_in_one_zone):
+    [failure] = bad(spread.losses(replicas_in_one_zone))
+
+    assert failure.subject == "Deployment shop/web without zone zone-0"
+
+
+@pytest.mark.parametrize("rule", [spread.placement, spread.losses])
 @pytest.mark.parametrize(
-    ("places", "over", "without"),
+    ("node_names", "verdict"),
     [
-        # node-3 may be in zone-0
-        (("node-0", "node-3"), Verdict.INCONCLUSIVE, Verdict.INCONCLUSIVE),
-        (("node-0", "node-1", "node-3"), Verdict.PASSED, Verdict.PASSED),
-        (("node-3", "node-3"), Verdict.INCONCLUSIVE, Verdict.INCONCLUSIVE),
+        pytest.param(["node-3", "node-3"], Verdict.INCONCLUSIVE, id="no-known-zone"),
+        pytest.param(["node-0", "node-3"], Verdict.INCONCLUSIVE, id="one-known-zone"),
+        pytest.param(["node-0", "node-1", "node-3"], Verdict.PASSED, id="two-known-zones"),
     ],
 )
-def test_a_node_without_a_zone_is_no_zone_of_its_own(
-    places: tuple[str, ...], over: Verdict, without: Verdict
-) -> None:
-    """Where the verdict hangs on a pod whose zone is unknown, the subject is open, which is no pass of the check."""
-    web, four = workload(replicas=len(places)), nodes(4)
-    del four[3]["metadata"]["labels"][ZONE]
-    found = inventory(web, nodes=four, pods=pods(web, *places))
-    for seen, verdict in (
-        (list(spread.placement(found))[1], over),
-        (list(spread.losses(found))[1], without),
-    ):
-        assert seen.verdict is verdict
-        judge = Judge()
-        judge.add([seen])
-        assert judge.conclude()[0] is verdict
+def test_a_node_without_a_zone_label_does_not_count_as_another_zone(rule, node_names, verdict):
+    web = workload(replicas=len(node_names))
+    all_nodes = nodes(4)
+    del all_nodes[3]["metadata"]["labels"][ZONE]
+    judge = Judge()
+
+    _, over_zones = rule(inventory(web, nodes=all_nodes, pods=pods(web, *node_names)))
+    judge.add([over_zones])
+
+    assert over_zones.verdict is verdict
+    assert judge.conclude()[0] is verdict
 
 
-def test_a_later_toleration_does_not_keep_a_replica_on_a_lost_node() -> None:
+def test_a_later_toleration_does_not_keep_a_replica_on_a_lost_node():
     forever = {"operator": "Exists", "effect": "NoExecute"}
     subject = workload(pod={"tolerations": [forever | {"tolerationSeconds": 30}, forever]})
 
