@@ -285,6 +285,7 @@ NAMES = {
         "VELERO_CLAIM": "systems.velero:VELERO_CLAIM",
         "later": "changed_after_backup",
     },
+    "clusters.verbs.verbs": {"START": "clusters.verbs.timeouts:READY_TIMEOUT"},
     "core.kubernetes.objects": {
         "restart_count": "core.kubernetes.pod_status:restart_count",
         "waiting_reason": "core.kubernetes.pod_status:waiting_reason",
@@ -395,6 +396,11 @@ NAMES = {
     "reports.nightly.outcome": {"Outcome": "NightOutcome"},
     "reports.nightly.store": {"BucketStore": "systems.s3.record_stores:BucketStore"},
     "plugin.parallel.cluster_locks": {"Turns": "ClusterLocks"},
+    "plugin.fixture_support.chaos_fixture": {
+        "read": "plugin.fixture_support.chaos_arguments:read",
+        "Wanted": "plugin.fixture_support.chaos_arguments:Wanted",
+        "KEYS": "plugin.fixture_support.chaos_arguments:KEYS",
+    },
     "plugin.output.logs": {"ALL": "MAX_CLUSTER_BYTES", "EACH": "MAX_LOG_BYTES"},
     "plugin.session": {"activate": "plugin.activation:activate"},
     "plugin.output.terminal": {

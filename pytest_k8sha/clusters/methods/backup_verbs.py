@@ -9,11 +9,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
+from pytest_k8sha.clusters.methods.outside_test import no_test_error
 from pytest_k8sha.clusters.verbs.verbs import Verbs
-from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.verbs.verbs import Reference
+    from pytest_k8sha.clusters.verbs.references import Reference
     from pytest_k8sha.core.kubernetes.objects import Object
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
@@ -56,8 +56,7 @@ class BackupVerbs(Verbs):
 
     def _backups(self) -> BackupsOfTests:
         if self._backups_of_tests is None:
-            remedy = "take the cluster from the fixture `cluster` or `fleet`"
-            raise UsageError("no test is running", remedy=remedy)
+            raise no_test_error()
         return self._backups_of_tests
 
     def backup(

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
-from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.clusters.methods.outside_test import no_test_error
 
 if TYPE_CHECKING:
     from contextlib import AbstractContextManager
@@ -38,10 +38,7 @@ class ChaosVerbs:
     def chaos(self) -> _Chaos:
         """The fixture `chaos` for this cluster, in a test that uses `fleet`: ``west.chaos.run("pod-kill.yaml")``."""
         if self._chaos_of_test is None:
-            raise UsageError(
-                "no test is running",
-                remedy="take the cluster from the fixture `cluster` or `fleet`",
-            )
+            raise no_test_error()
 
         chaos: _Chaos = self._chaos_of_test()
         return chaos

@@ -7,11 +7,11 @@ from contextlib import AbstractContextManager, contextmanager
 from typing import TYPE_CHECKING, Protocol, TypeVar, cast
 
 from pytest_k8sha.clusters.methods.resilience_verbs import ResilienceVerbs, cpu_resources
-from pytest_k8sha.clusters.verbs.verbs import START
+from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
 from pytest_k8sha.core.assertions.blocks import must_enter
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.verbs.verbs import Reference
+    from pytest_k8sha.clusters.verbs.references import Reference
     from pytest_k8sha.core.kubernetes.objects import Object
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
@@ -74,7 +74,7 @@ class FaultBlocks(ResilienceVerbs):
         )
 
     def node_drained(
-        self, reference: Reference, namespace: str = "", *, timeout: float = START
+        self, reference: Reference, namespace: str = "", *, timeout: float = READY_TIMEOUT
     ) -> AbstractContextManager[str]:
         """Drains the worker with most of the workload's pods, keeps it cordoned during the block, and yields its name::
 

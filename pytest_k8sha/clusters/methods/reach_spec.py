@@ -6,9 +6,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-READY_TIMEOUT = 120.0
-"""The default seconds for each end of a connection to become ready."""
-
 
 @dataclass(frozen=True)
 class ReachSpec:

@@ -8,21 +8,20 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.methods.reach_spec import READY_TIMEOUT, ReachSpec
+from pytest_k8sha.clusters.methods.outside_test import no_test_error
+from pytest_k8sha.clusters.methods.reach_spec import ReachSpec
+from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
 from pytest_k8sha.clusters.verbs.verbs import Verbs
-from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.verbs.verbs import Reference
+    from pytest_k8sha.clusters.verbs.references import Reference
     from pytest_k8sha.core.assertions.answers import ReachResult, YesOrNo
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
 
 def _outside_a_test(_: ReachSpec) -> ReachResult:
-    raise UsageError(
-        "no test is running", remedy="take the cluster from the fixture `cluster` or `fleet`"
-    )
+    raise no_test_error()
 
 
 class ReachVerbs(Verbs):

@@ -10,15 +10,17 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol, Self
 
+from pytest_k8sha.clusters.methods.outside_test import no_test_error
 from pytest_k8sha.clusters.verbs.references import resolve
-from pytest_k8sha.clusters.verbs.verbs import START, Verbs
+from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
+from pytest_k8sha.clusters.verbs.verbs import Verbs
 from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
     from collections import Counter
     from contextlib import AbstractContextManager
 
-    from pytest_k8sha.clusters.verbs.verbs import Reference
+    from pytest_k8sha.clusters.verbs.references import Reference
     from pytest_k8sha.core.kubernetes.objects import Object
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
@@ -130,10 +132,7 @@ class ResilienceVerbs(Verbs):
 
     def _test(self) -> RunningTest:
         if self.running_test is None:
-            raise UsageError(
-                "no test is running",
-                remedy="take the cluster from the fixture `cluster` or `fleet`",
-            )
+            raise no_test_error()
         return self.running_test
 
     def traffic(
@@ -206,7 +205,9 @@ class ResilienceVerbs(Verbs):
         with self._test().faults("kill") as faults:
             return faults.kill(self._ready_workload(reference, namespace), container)
 
-    def drain(self, reference: Reference, namespace: str = "", *, timeout: float = START) -> str:
+    def drain(
+        self, reference: Reference, namespace: str = "", *, timeout: float = READY_TIMEOUT
+    ) -> str:
         """Drains the worker with most of the workload's pods, and returns its name.
 
         For example::
@@ -338,9 +339,10 @@ class ResilienceVerbs(Verbs):
         # The StatefulSet that the test has just applied may not have created this pod yet.
         target = self._target(reference, namespace)
         is_pod = resolve(self.client, target.kind).kind == "Pod"
-        if is_pod and target.find() is None:
+        pod = target.find() if is_pod else None
+        if is_pod and pod is None:
             self.await_applied()
 
-        workload = self.wait(self.get(reference, namespace))  # a misspelt name is reported at once
+        workload = self.wait(pod or target.get())  # a misspelt name is reported at once
         self.await_applied()
         return workload

@@ -6,6 +6,7 @@ import math
 from collections.abc import Callable, Collection, Mapping
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.clusters.methods.outside_test import CALL_IN_TEST, no_test_error
 from pytest_k8sha.clusters.verbs.http_exchange import HttpExchange
 from pytest_k8sha.clusters.verbs.http_messages import (
     PodRequest,
@@ -14,11 +15,12 @@ from pytest_k8sha.clusters.verbs.http_messages import (
     describe_body,
     expected_statuses,
 )
-from pytest_k8sha.clusters.verbs.verbs import START, Verbs
+from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
+from pytest_k8sha.clusters.verbs.verbs import Verbs
 from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.verbs.verbs import Reference
+    from pytest_k8sha.clusters.verbs.references import Reference
     from pytest_k8sha.core.kubernetes.objects import Object
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
@@ -65,7 +67,7 @@ class ServiceVerbs(Verbs):
         self.require_real_pods("request")
         target = self._target(reference, namespace)
         if wait_ready:
-            self.await_before_forward(START)
+            self.await_before_forward(READY_TIMEOUT)
 
         exchange = HttpExchange(target, port, parsed, self.name)
         try:
@@ -91,7 +93,6 @@ class ServiceVerbs(Verbs):
         """
         self.require_real_pods("address")
         if self._expose is None:
-            remedy = "call this in a test, or while a fixture is set up"
-            raise UsageError("no test is running", remedy=remedy)
+            raise no_test_error(CALL_IN_TEST)
 
         return self._expose(self.get(reference, namespace), port)

@@ -11,7 +11,7 @@ from pytest_k8sha.clusters.methods.resilience_verbs import ResilienceVerbs
 if TYPE_CHECKING:
     from types import TracebackType
 
-    from pytest_k8sha.clusters.verbs.verbs import Reference
+    from pytest_k8sha.clusters.verbs.references import Reference
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 

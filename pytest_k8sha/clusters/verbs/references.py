@@ -15,6 +15,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.core.kubernetes.objects import Object
 
+    Reference = str | Mapping[str, Any]
+    """``deployment/shop``, or the object itself."""
+
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
 

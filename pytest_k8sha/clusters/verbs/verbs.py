@@ -3,132 +3,45 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from functools import partial
-from pathlib import Path
-from typing import TYPE_CHECKING, Any, Protocol, overload
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import simulated_nodes
 from pytest_k8sha.clusters.kube.streaming.execute import ExecResult, execute
 from pytest_k8sha.clusters.kube.streaming.forward import Forward
 from pytest_k8sha.clusters.verbs import command as kubectl
 from pytest_k8sha.clusters.verbs import conditions, container_logs
-from pytest_k8sha.clusters.verbs.applied import AppliedObjects
 from pytest_k8sha.clusters.verbs.http_proxy import HttpProxy
 from pytest_k8sha.clusters.verbs.pods import own_pods, pods_of
 from pytest_k8sha.clusters.verbs.port_forward import HOST, PortForward
 from pytest_k8sha.clusters.verbs.ports import endpoint, is_running
-from pytest_k8sha.clusters.verbs.references import ObjectName
-from pytest_k8sha.clusters.verbs.wait import STEADY, Wait
-from pytest_k8sha.clusters.verbs.wait_arguments import WaitArguments
-from pytest_k8sha.clusters.verbs.wait_group import await_all
+from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
+from pytest_k8sha.clusters.verbs.wait_verb import WaitVerb
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.assertions import caller
 from pytest_k8sha.core.assertions.blocks import must_enter
-from pytest_k8sha.core.errors import ClusterLost, NodesSimulated, UsageError
+from pytest_k8sha.core.errors import ClusterLost, UsageError
 from pytest_k8sha.core.kubernetes.objects import value_at
-from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import Impact
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.verbs.conditions import WaitCondition
-    from pytest_k8sha.clusters.verbs.node_images import NodeImages
+    from pytest_k8sha.clusters.verbs.references import ObjectName, Reference
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.core.safety.guard import Guard
-
-    Reference = str | Mapping[str, Any]
-    """``deployment/shop``, or the object itself."""
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
 
-START = 120.0
-"""The default timeout in seconds for a workload to become ready."""
 RESTARTED = "kubectl.kubernetes.io/restartedAt"
 _SHELL_OPERATORS = frozenset({"|", "||", "&&", ">", ">>", "<", "2>&1"})
 
 
-class _Capabilities(Protocol):
-    def missing(self, requires: Iterable[str]) -> list[str]: ...
-
-
-class Verbs:
+class Verbs(WaitVerb):
     """The methods of `Cluster` that kubectl also has.
 
     Each takes TYPE/NAME, such as ``deployment/shop``, or an object that `apply` returned. ``namespace`` defaults to
     the test's namespace. They raise the client's errors, and a failed wait reports what blocks it.
     """
-
-    ceiling: Impact
-    guard: Guard
-    test_namespace: Callable[[], str] | None = None
-    """Returns the namespace of the running test, which is created on first use."""
-    note_namespace: Callable[[str], None] | None = None
-    """Called with each namespace of the run that a verb uses, and any other that objects are applied to."""
-    note_forward: Callable[[Object], None] = staticmethod(lambda _: None)
-    """Called with each pod that a port is forwarded to, also from other threads."""
-    await_before_forward: Callable[[float], None] = staticmethod(lambda _: None)
-    """Waits up to the given seconds for the workloads that the running test and its fixtures have applied."""
-
-    if TYPE_CHECKING:
-
-        @property
-        def name(self) -> str: ...
-
-        @property
-        def client(self) -> Client: ...
-
-        @property
-        def kubeconfig(self) -> Path: ...
-
-        @property
-        def node_images(self) -> NodeImages: ...
-
-        @property
-        def capabilities(self) -> _Capabilities: ...
-
-    @property
-    def namespace(self) -> str:
-        """The test's own namespace, as the fixture `namespace` gives it. Raises `UsageError` outside of a test."""
-        if self.test_namespace is None:
-            raise UsageError(
-                "no test is running, so there is no default namespace", remedy="give namespace=…"
-            )
-        return self.test_namespace()
-
-    @cached_property
-    def applied_objects(self) -> AppliedObjects:
-        """What was applied, and has not been waited for."""
-        return AppliedObjects()
-
-    def _target(self, reference: Reference, namespace: str) -> ObjectName:
-        """Resolves a reference, by default in the test's namespace, and reports a namespace of the
-        run as used.
-        """
-        target = ObjectName.parse(self.client, reference, namespace)
-        if not target.namespace and target.namespaced:
-            target = ObjectName.parse(self.client, reference, self.namespace)
-
-        # `owns` may send a request, so ask it only about namespaces that any worker of the run may have created.
-        where = target.namespace
-        may_be_ours = where in self.guard.namespaces or where.startswith("k8sha-")
-        if self.note_namespace and may_be_ours and self.guard.owns(where):
-            self.note_namespace(where)
-        return target
-
-    def require_real_pods(self, verb: str) -> None:
-        """Raises `NodesSimulated` if no pod runs on this cluster. ``verb`` names the caller in the message.
-
-        For example::
-
-            cluster.require_real_pods("load_test")
-        """
-        if self.capabilities.missing(["nodes:real"]):
-            problem = (
-                f"`{verb}` needs pods that run, and the nodes of cluster {self.name} are simulated"
-            )
-            raise NodesSimulated(problem, remedy=simulated_nodes.REMEDY)
 
     def kubectl(
         self,
@@ -177,7 +90,9 @@ class Verbs:
         """
         return self._target(reference, namespace).get()
 
-    def delete(self, reference: Reference, namespace: str = "", *, timeout: float = START) -> None:
+    def delete(
+        self, reference: Reference, namespace: str = "", *, timeout: float = READY_TIMEOUT
+    ) -> None:
         """Deletes an object, and waits until it is gone::
 
             cluster.delete("deployment/shop")
@@ -189,82 +104,6 @@ class Verbs:
         target.resource.delete(target.name, target.namespace)
         if obj:
             self._wait(target, conditions.deletion_of(obj), timeout)
-
-    @overload
-    def wait(
-        self,
-        reference: Reference,
-        condition: WaitCondition = ...,
-        namespace: str = ...,
-        *,
-        timeout: float = ...,
-    ) -> Object: ...
-
-    @overload
-    def wait(
-        self,
-        reference: str,
-        condition: WaitCondition = ...,
-        namespace: str = ...,
-        *,
-        timeout: float = ...,
-        selector: str,
-    ) -> list[Object]: ...
-
-    @overload
-    def wait(
-        self,
-        reference: list[Any] | Path,
-        condition: WaitCondition = ...,
-        namespace: str = ...,
-        *,
-        timeout: float = ...,
-    ) -> list[Object]: ...
-
-    def wait(
-        self,
-        reference: Reference | list[Any] | Path,
-        condition: WaitCondition = "",
-        namespace: str = "",
-        *,
-        timeout: float = START,
-        selector: str = "",
-    ) -> Object | list[Object]:
-        """Waits for an object, which need not exist yet, and returns it::
-
-            cluster.wait("deployment/shop")
-            cluster.wait("deployment/shop", "Available", timeout=30)
-            cluster.wait("deployment/shop", {"status": {"readyReplicas": 2}})
-            cluster.wait("pods", selector="app=shop")
-
-        By default, waits until it is ready: a workload is rolled out, a Job complete, a claim bound. ``condition``
-        may be a value of `kubectl wait --for` (``Available``, ``jsonpath={.status.phase}=Bound``, ``create``,
-        ``delete``), a dictionary of the fields that it must have, or a function of the object.
-
-        ``reference`` may also be a list, a kind with a label ``selector``, or a YAML file of partial objects as
-        KUTTL has them. There must be at least one object, all must meet their conditions at the same time, and the
-        result is a list.
-
-        Raises `WaitFailed` as soon as the condition can no longer be met, such as when an image does not exist, or
-        else `WaitTimeout`. Both report what blocks the object.
-        """
-        resolve = partial(self._target, namespace=namespace)
-        arguments = WaitArguments(condition, resolve, self._new_wait)
-        if selector:
-            arguments.add_selected(reference, selector)
-        else:
-            arguments.add(reference)
-
-        if timeout == START and arguments.timeout:
-            timeout = arguments.timeout
-
-        objects = []
-        for wait, look in await_all(arguments.waits, timeout):
-            objects.append(look.obj or {})
-            if look.obj and wait.goal.ready:
-                self.applied_objects.discard(look.obj)
-                arguments.warn_about_ignored_fields(wait, look.obj)
-        return objects if arguments.returns_list else objects[0]
 
     def pods(
         self, reference: Reference, namespace: str = "", *, wait_ready: bool = True
@@ -279,7 +118,7 @@ class Verbs:
         """
         target = self._target(reference, namespace)
         if wait_ready:
-            self.await_before_forward(START)
+            self.await_before_forward(READY_TIMEOUT)
 
         obj = target.get()
         pods = own_pods(self.client, obj)
@@ -392,7 +231,7 @@ class Verbs:
         *,
         local_port: int = 0,
         scheme: str = "http",
-        timeout: float = START,
+        timeout: float = READY_TIMEOUT,
         wait_ready: bool = True,
     ) -> AbstractContextManager[str]:
         """Forwards a local port to a pod, and yields its URL::
@@ -422,7 +261,7 @@ class Verbs:
         reference: Reference,
         namespace: str = "",
         *,
-        timeout: float = START,
+        timeout: float = READY_TIMEOUT,
         wait_ready: bool = True,
     ) -> AbstractContextManager[str]:
         """Yields the URL of an HTTP proxy to a Service::
@@ -462,7 +301,12 @@ class Verbs:
         return connect
 
     def scale(
-        self, reference: Reference, replicas: int, namespace: str = "", *, timeout: float = START
+        self,
+        reference: Reference,
+        replicas: int,
+        namespace: str = "",
+        *,
+        timeout: float = READY_TIMEOUT,
     ) -> None:
         """Sets the number of replicas, and waits until all are ready::
 
@@ -476,7 +320,9 @@ class Verbs:
         if timeout:
             self._wait(target, conditions.parse(""), timeout)
 
-    def restart(self, reference: Reference, namespace: str = "", *, timeout: float = START) -> None:
+    def restart(
+        self, reference: Reference, namespace: str = "", *, timeout: float = READY_TIMEOUT
+    ) -> None:
         """Replaces the pods of a workload as `kubectl rollout restart` does, and waits until that is complete::
 
             cluster.restart("deployment/shop")
@@ -497,18 +343,7 @@ class Verbs:
         if timeout:
             self._wait(target, conditions.parse(""), timeout)
 
-    def _new_wait(self, target: ObjectName, goal: conditions.Goal) -> Wait:
-        # Simulated pods do not crash.
-        steady = 0.0 if self.capabilities.missing(["nodes:real"]) else STEADY
-        return Wait(self.client, target, goal, uncopied=self.node_images.problems, steady=steady)
-
-    def _wait(self, target: ObjectName, goal: conditions.Goal, timeout: float) -> Object | None:
-        obj = self._new_wait(target, goal).run(timeout)
-        if obj and goal.ready:
-            self.applied_objects.discard(obj)
-        return obj
-
-    def _running_pod(self, target: ObjectName, timeout: float = START) -> Object:
+    def _running_pod(self, target: ObjectName, timeout: float = READY_TIMEOUT) -> Object:
         """Returns a running pod of the object, preferably a ready one."""
         chosen: list[Object] = []
 

@@ -7,6 +7,7 @@ import linecache
 import sys
 import warnings
 from collections.abc import Iterator
+from functools import lru_cache
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -48,13 +49,19 @@ def _statements() -> list[ast.stmt]:
     """Returns the statements that contain the calling line; none if its source is not available."""
     frame = _user_frame()
     source = "".join(linecache.getlines(frame.f_code.co_filename))
+    statements = _parse_statements(source)
+    return [each for each in statements if each.lineno <= frame.f_lineno <= (each.end_lineno or 0)]
+
+
+@lru_cache(maxsize=8)
+def _parse_statements(source: str) -> tuple[ast.stmt, ...]:
+    """Returns all statements of a file. They are cached, because a test may read results in a loop."""
     try:
         tree = ast.parse(source)
     except SyntaxError:  # the file has been edited since it was imported
-        return []
+        return ()
 
-    statements = [node for node in ast.walk(tree) if isinstance(node, ast.stmt)]
-    return [each for each in statements if each.lineno <= frame.f_lineno <= (each.end_lineno or 0)]
+    return tuple(node for node in ast.walk(tree) if isinstance(node, ast.stmt))
 
 
 def is_internal(frame: FrameType) -> bool:

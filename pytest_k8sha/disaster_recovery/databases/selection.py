@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.verbs.pods import pods_of
-from pytest_k8sha.clusters.verbs.verbs import START
+from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.kubernetes.objects import group_of, labels_of, name_of
 from pytest_k8sha.core.kubernetes.owners import owner_of
@@ -52,7 +52,7 @@ def await_pods(cluster: Cluster, obj: Object) -> None:
     eventually(
         lambda: any(map(is_serving, pods_behind(cluster, obj))),
         what=f"{ObjectRef.of(obj)} owns a ready pod",
-        timeout=START,
+        timeout=READY_TIMEOUT,
     )
 
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from functools import cache
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.verbs.verbs import START
+from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.objects import name_of
@@ -159,7 +159,7 @@ class ProxiedTest:
         if is_unready:
             caller = faults[0].dependency.caller
             error = NotReady(f"no pod of {caller} stays ready")
-            self._wait(lambda: all(map(is_ready, self.pods(caller))), START)
+            self._wait(lambda: all(map(is_ready, self.pods(caller))), READY_TIMEOUT)
 
         return Run(faults, self._without_peers(calls), error, blocked, seconds, earlier)
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.verbs.pods import pods_of
-from pytest_k8sha.clusters.verbs.verbs import START
+from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import (
     Inconclusive,
@@ -106,7 +106,7 @@ class WorkloadFaults:
         pod = self._pods(workload)[0]
         name = pod["metadata"]["name"]
         engine = LostPodEngine(self.cluster, pod)
-        timeout = START + pod["spec"].get("terminationGracePeriodSeconds", 0)
+        timeout = READY_TIMEOUT + pod["spec"].get("terminationGracePeriodSeconds", 0)
 
         experiment = self._pod_fault(pod, "lose-pod", "kill", engine=engine, prove_within=timeout)
         with (
@@ -174,7 +174,9 @@ class WorkloadFaults:
 
         lost: str = min(counts.keys() - spared, key=lambda name: (-counts[name], name))
         nodes = [name for name in domains if domains[name] == lost]
-        experiment = node_fault(self.cluster, f"lose-{domain}", "stop", nodes, prove_within=START)
+        experiment = node_fault(
+            self.cluster, f"lose-{domain}", "stop", nodes, prove_within=READY_TIMEOUT
+        )
         with (
             self._running(experiment, workload, f"{domain} {lost} is lost") as event,
             _held(event, seconds),
@@ -196,7 +198,9 @@ class WorkloadFaults:
                 return True
             return is_serving(current) and _containers(current).isdisjoint(_containers(pod))
 
-        eventually(restarted, what=f"pod {meta['name']} is ready again, or replaced", timeout=START)
+        eventually(
+            restarted, what=f"pod {meta['name']} is ready again, or replaced", timeout=READY_TIMEOUT
+        )
 
     @contextmanager
     def cluster_lost(self, seconds: float | None = None) -> Iterator[None]:
@@ -222,7 +226,7 @@ class WorkloadFaults:
         image = escape_pods.ensure_image(cluster)
         cores: list[float] = []
         with (
-            ClusterLock(cluster, "flood", START),
+            ClusterLock(cluster, "flood", READY_TIMEOUT),
             announced(cluster.name, "a neighbour floods the CPUs") as event,
         ):
             namespace = cluster.create_namespace("k8sha-neighbour")

@@ -7,7 +7,7 @@ from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.base import SupportsFreezeNodes
-from pytest_k8sha.clusters.verbs.verbs import START
+from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, TransportError, UsageError
 from pytest_k8sha.core.kubernetes.conditions import is_ready
@@ -43,7 +43,7 @@ def frozen(cluster: Cluster) -> Iterator[FaultEvent]:
     nodes = cluster.resource("v1", "Node").list()
     journal = cluster.guard.journal
     with (
-        ClusterLock(cluster, "lose-cluster", START + RESTART_TIMEOUT),
+        ClusterLock(cluster, "lose-cluster", READY_TIMEOUT + RESTART_TIMEOUT),
         announced(cluster.name, f"{cluster.name} is lost", loses_cluster=True) as event,
     ):
         entry = 0
@@ -85,7 +85,7 @@ def _thaw(cluster: Cluster, faults: Faults, nodes: list[str]) -> None:
 
 def _await_health(cluster: Cluster, nodes: list[str]) -> None:
     """Waits until pods can be scheduled and started again. Just after a freeze, every status is stale."""
-    thawed_at = eventually(lambda: server_time(cluster), timeout=START)
+    thawed_at = eventually(lambda: server_time(cluster), timeout=READY_TIMEOUT)
     leases = cluster.resource("coordination.k8s.io/v1", "Lease")
 
     def problem() -> str:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.normalize import built_in, group_of
 from pytest_k8sha.clusters.verbs.pods import pods_of
 from pytest_k8sha.clusters.verbs.port_forward import HOST, PortForward
-from pytest_k8sha.clusters.verbs.verbs import START
+from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
 from pytest_k8sha.core.errors import ClusterLost, Inconclusive, K8shaError, UsageError, WaitFailed
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.kubernetes.ports import protocol_of
@@ -236,7 +236,7 @@ def await_termination(cluster: Cluster, namespace: str) -> None:
     eventually(
         terminating,
         what="the old pods have terminated",
-        timeout=START + max(terminating().values(), default=0),
+        timeout=READY_TIMEOUT + max(terminating().values(), default=0),
         accept=lambda pods: not pods,
         describe=", ".join,
     )

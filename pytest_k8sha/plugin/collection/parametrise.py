@@ -29,7 +29,7 @@ def generate(metafunc: pytest.Metafunc) -> None:
         if is_search(metafunc.definition):
             SearchSpec.of(metafunc.definition)
         if has_chaos_marker(metafunc.definition):
-            from pytest_k8sha.plugin.fixture_support.chaos_fixture import read
+            from pytest_k8sha.plugin.fixture_support.chaos_arguments import read
 
             read(metafunc.definition)
     except K8shaError as error:

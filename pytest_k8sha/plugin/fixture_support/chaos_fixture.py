@@ -1,4 +1,4 @@
-"""Implements the fixture `chaos`, and reads the marker ``chaos``.
+"""Implements the fixture `chaos`.
 
 Not called ``chaos``: a module of that name would take the fixture's place in the package.
 """
@@ -18,9 +18,7 @@ from pytest_k8sha.core.assertions.blocks import must_enter
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.faults.chaos import files
-from pytest_k8sha.faults.chaos.abort import Abort
 from pytest_k8sha.faults.chaos.experiment import require_ceiling
-from pytest_k8sha.faults.chaos.lint.linter import ANY_NAMESPACE
 from pytest_k8sha.faults.chaos.namespaces import target_namespaces
 from pytest_k8sha.faults.chaos.preflight import NoTargets
 from pytest_k8sha.faults.chaos.runner import Trial, compared, control
@@ -32,7 +30,9 @@ from pytest_k8sha.faults.probes.objective import Objective
 from pytest_k8sha.faults.service_tests.experiment_scope import ExperimentScope
 from pytest_k8sha.faults.service_tests.users import MeasuredUsers
 from pytest_k8sha.plugin import session as sessions
-from pytest_k8sha.plugin.item_state import case_of, has_chaos_marker
+from pytest_k8sha.plugin.fixture_support import chaos_arguments
+from pytest_k8sha.plugin.fixture_support.chaos_arguments import Wanted
+from pytest_k8sha.plugin.item_state import case_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -44,62 +44,6 @@ if TYPE_CHECKING:
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
 Source = str | Path | ExperimentSpec
-
-KEYS = ("objective", "abort")
-
-
-@dataclass(frozen=True)
-class Wanted:
-    """The arguments of a test's marker."""
-
-    orders: tuple[ExperimentSpec, ...]
-    objective: str | None
-    abort: Abort | None
-    paths: tuple[Path, ...] = ()
-    """The files of ``orders``. They are read again once the test's namespace is known."""
-
-
-def read(item: Any) -> Wanted | None:
-    """Reads the marker ``chaos`` of a test; returns None without one. Contacts no cluster.
-
-    Raises `UsageError` for an invalid marker, and `FileProblems` with all validation errors in its files.
-    """
-    if not has_chaos_marker(item):
-        return None
-
-    marker = item.get_closest_marker("chaos")
-    # One on a function overrides that of its class or module, but a second one beside it would be lost.
-    if sum(mark.name == "chaos" for mark in item.own_markers) > 1:
-        remedy = 'name all files in one: @pytest.mark.chaos("first.yaml", "second.yaml")'
-        raise UsageError("a test can have only one marker chaos", remedy=remedy)
-
-    unknown = sorted(set(marker.kwargs) - set(KEYS))
-    if unknown:
-        raise UsageError(
-            "the marker chaos has no such argument", value=", ".join(unknown), allowed=KEYS
-        )
-    if not marker.args or not all(isinstance(name, str | Path) for name in marker.args):
-        raise UsageError("the marker chaos takes paths of experiment files", value=marker.args)
-
-    objective = marker.kwargs.get("objective")
-    abort = marker.kwargs.get("abort")
-    if objective is not None:
-        Objective.parse(objective)
-
-    paths = tuple(_resolve_path(item, name) for name in marker.args)
-    orders = tuple(files.load_for_test(filled_texts(paths, {}, lambda: ANY_NAMESPACE)))
-    return Wanted(orders, objective, Abort.parse(abort) if abort is not None else None, paths)
-
-
-def _resolve_path(item: Any, name: str | Path) -> Path:
-    """Resolves a path relative to the test file, else to the project's root folder."""
-    if item is None:
-        return Path(name)
-
-    next_to_test: Path = item.path.parent / name
-    if next_to_test.exists():
-        return next_to_test
-    return Path(item.config.rootpath, name)
 
 
 @dataclass
@@ -118,7 +62,7 @@ _STATE = pytest.StashKey[ChaosState]()
 def state_of(item: pytest.Item) -> ChaosState:
     """Returns the state of a test. It is forgotten at its teardown, since a plugin may run the test again."""
     if _STATE not in item.stash:
-        item.stash[_STATE] = ChaosState(read(item) or Wanted((), None, None))
+        item.stash[_STATE] = ChaosState(chaos_arguments.read(item) or Wanted((), None, None))
         item.addfinalizer(partial(item.stash.__delitem__, _STATE))
     return item.stash[_STATE]
 
@@ -351,7 +295,7 @@ class Chaos:
             raise UsageError("no experiment is given", remedy='chaos.run("pod-kill.yaml")')
 
         paths = {
-            source: _resolve_path(self._item, source)
+            source: chaos_arguments.resolve_path(self._item, source)
             for source in sources
             if not isinstance(source, ExperimentSpec)
         }

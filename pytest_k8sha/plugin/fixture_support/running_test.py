@@ -8,13 +8,14 @@ from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.clusters.methods.outside_test import CALL_IN_TEST, no_test_error
 from pytest_k8sha.clusters.methods.resilience_verbs import (
     DATABASE_CHECKS,
     FaultInjector,
     TrafficSpec,
     TrafficStats,
 )
-from pytest_k8sha.clusters.verbs.verbs import START
+from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
 from pytest_k8sha.core.assertions.blocks import must_enter
 from pytest_k8sha.core.errors import (
     ImpactRefused,
@@ -105,9 +106,7 @@ class ClusterInTest:
         """The fixture request of the running test. Raises `UsageError` if no test is running."""
         request = getattr(self.item(), "_request", None)
         if not request:
-            raise UsageError(
-                "no test is running", remedy="call this in a test, or while a fixture is set up"
-            )
+            raise no_test_error(CALL_IN_TEST)
         return request
 
     def traffic(self, spec: TrafficSpec) -> AbstractContextManager[TrafficStats]:
@@ -272,7 +271,7 @@ class ClusterInTest:
                 self._require_own(namespaces)
 
         objects = self.cluster.applied_objects.take([*namespaces, *self._namespaces()])
-        timeout = START if disrupts else CHECK_START
+        timeout = READY_TIMEOUT if disrupts else CHECK_START
         not_ready = await_ready(self.cluster, filter(is_workload, objects), timeout)
         if objects and set(ids) & set(DATABASE_CHECKS):
             not_ready += self._await_databases(objects, namespaces)
@@ -299,12 +298,12 @@ class ClusterInTest:
         # A database is formed after its pods are ready. An operator or a Job may have to do that, or create them.
         custom = [obj for obj in objects if is_custom(obj)]
         has_job = any(obj["kind"] == "Job" for obj in objects)
-        timeout = START if custom or has_job else DATABASE_START
+        timeout = READY_TIMEOUT if custom or has_job else DATABASE_START
 
         inline_checks.await_databases(
             self.session, self.cluster, namespaces, self._request, timeout
         )
-        return await_ready(self.cluster, custom, START)
+        return await_ready(self.cluster, custom, READY_TIMEOUT)
 
     def await_applied(self) -> str:
         """Waits for the workloads that the test and its fixtures have applied. Returns a line for each that did not
@@ -331,7 +330,7 @@ class ClusterInTest:
 
     def _await_workloads(self, namespaces: list[str]) -> str:
         objects = self.cluster.applied_objects.take(namespaces)
-        not_ready = await_ready(self.cluster, filter(is_workload, objects), START)
+        not_ready = await_ready(self.cluster, filter(is_workload, objects), READY_TIMEOUT)
         return self._report_not_ready(not_ready)
 
     def _report_not_ready(self, not_ready: list[dict[str, str]]) -> str:

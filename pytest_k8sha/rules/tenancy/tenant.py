@@ -6,7 +6,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Protocol
 
-from pytest_k8sha.clusters.methods.reach_spec import READY_TIMEOUT, ReachSpec
+from pytest_k8sha.clusters.methods.reach_spec import ReachSpec
+from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
 from pytest_k8sha.core.assertions import caller
 from pytest_k8sha.core.assertions.answers import AccessResult, ReachResult
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
@@ -25,7 +26,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.clusters.spec import Expectations, TenantSpec
-    from pytest_k8sha.clusters.verbs.verbs import Reference
+    from pytest_k8sha.clusters.verbs.references import Reference
     from pytest_k8sha.core.kubernetes.objects import Object
 
 

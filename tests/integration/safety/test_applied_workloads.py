@@ -44,7 +44,7 @@ def test_a_broken_workload_is_named_and_waited_for_once(cluster, apply, monkeypa
         assert (f"Deployment {cluster.namespace}/broken" in str(raised.value)) is named
 
 def test_a_broken_workload_does_not_stop_a_fault(cluster, apply, monkeypatch, caplog):
-    monkeypatch.setattr(running_test, "START", 3.0)
+    monkeypatch.setattr(running_test, "READY_TIMEOUT", 3.0)
     apply([deployment("web"), BROKEN])
     assert cluster.kill("deployment/web")
     assert f"{cluster.namespace}/broken" in caplog.text

@@ -1,8 +1,8 @@
-"""Ways to the target that the blocked connections do not rule out. Each raises `Inconclusive`."""
+"""Ways to the target that the blocked connections do not rule out. An unmet requirement raises `Inconclusive`."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import product
 from typing import TYPE_CHECKING
@@ -21,20 +21,29 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 
-def require_no_open_range(rules: Rules, senders: Sequence[Sender], pods: Sequence[Pod]) -> None:
-    """Requires that no rule opens a range of ports, in which a server may listen without declaring it."""
+def open_tcp_ranges(
+    rules: Rules, senders: Sequence[Sender], pods: Sequence[Pod]
+) -> Iterator[tuple[Sender, Pod, int, int]]:
+    """Yields the first and the last port of each TCP range that the policies open from a sender to a pod."""
     model = Reachability(rules.policies, rules.admin, address=senders[0].pod.ip)
     for sender, pod in product(senders, pods):
         for protocol, start, end in model.open_ports(sender.pod, pod):
-            if protocol != TCP or start == end:
-                continue
+            if protocol == TCP:
+                yield sender, pod, start, end
 
-            decision = rules.evaluator().evaluate(sender.pod, pod, TCP, start)
-            raise Inconclusive(
-                f"{sender.name} may connect to the ports {start} to {end} of pod {pod}, which were not tried: "
-                + "; ".join(decision.why),
-                remedy="remove that range from the policy, or ask about one port with port=…",
-            )
+
+def require_no_open_range(rules: Rules, senders: Sequence[Sender], pods: Sequence[Pod]) -> None:
+    """Requires that no rule opens a range of ports, in which a server may listen without declaring it."""
+    for sender, pod, start, end in open_tcp_ranges(rules, senders, pods):
+        if start == end:
+            continue
+
+        decision = rules.evaluator().evaluate(sender.pod, pod, TCP, start)
+        raise Inconclusive(
+            f"{sender.name} may connect to the ports {start} to {end} of pod {pod}, which were not tried: "
+            + "; ".join(decision.why),
+            remedy="remove that range from the policy, or ask about one port with port=…",
+        )
 
 
 def require_fixed_policies(

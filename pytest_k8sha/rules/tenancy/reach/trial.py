@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
-from itertools import product
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.verbs.pods import pods_of
@@ -17,7 +16,6 @@ from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Namespace
 from pytest_k8sha.rules.tenancy.network.port_ranges import LAST
 from pytest_k8sha.rules.tenancy.network.probing import probe_pods
-from pytest_k8sha.rules.tenancy.network.reachability import Reachability
 from pytest_k8sha.rules.tenancy.network.rules import Rules
 from pytest_k8sha.rules.tenancy.permissions.request_names import require_namespace
 from pytest_k8sha.rules.tenancy.reach import attempts, controls, loopholes, sources, targets
@@ -27,7 +25,7 @@ from pytest_k8sha.rules.tenancy.tenant import Tenant
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.methods.reach_spec import ReachSpec
-    from pytest_k8sha.clusters.verbs.verbs import Reference
+    from pytest_k8sha.clusters.verbs.references import Reference
     from pytest_k8sha.core.assertions.answers import ReachResult
     from pytest_k8sha.core.kubernetes.objects import Object
 
@@ -111,12 +109,10 @@ def _opened_by_policies(
     rules: Rules, senders: Sequence[sources.Sender], target: targets.ReadyPods
 ) -> Iterator[targets.Destination]:
     """Yields the single TCP ports that a rule opens. A server can listen on a port that its pod does not declare."""
-    model = Reachability(rules.policies, rules.admin, address=senders[0].pod.ip)
-    for sender, pod in product(senders, target.pods):
-        for protocol, start, end in model.open_ports(sender.pod, pod):
-            # On the host network, such a port may belong to any program of the node.
-            if protocol == TCP and start == end and not pod.host_network:
-                yield from targets.at_pod(pod, TCP, start, is_primary=False)
+    for _, pod, start, end in loopholes.open_tcp_ranges(rules, senders, target.pods):
+        # On the host network, such a port may belong to any program of the node.
+        if start == end and not pod.host_network:
+            yield from targets.at_pod(pod, TCP, start, is_primary=False)
 
 
 def _valid_port(port: int | str) -> int | str:

@@ -11,7 +11,8 @@ from pytest_k8sha.core.model import Impact
 from pytest_k8sha.faults.chaos import experiment, runner
 from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Target
 from pytest_k8sha.faults.probes.fault_events import observing
-from pytest_k8sha.plugin.fixture_support.chaos_fixture import Chaos, Wanted
+from pytest_k8sha.plugin.fixture_support.chaos_arguments import Wanted
+from pytest_k8sha.plugin.fixture_support.chaos_fixture import Chaos
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.systems.chaos_mesh import build
 from pytest_k8sha.systems.chaos_mesh.manifest import MeshObject

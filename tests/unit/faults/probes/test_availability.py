@@ -16,7 +16,8 @@ from pytest_k8sha.faults.chaos.spec import experiment_spec
 from pytest_k8sha.faults.probes.availability import Probe, availability
 from pytest_k8sha.faults.probes.outage import Fault
 from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample, SampleFile
-from pytest_k8sha.plugin.fixture_support.chaos_fixture import Chaos, Wanted
+from pytest_k8sha.plugin.fixture_support.chaos_arguments import Wanted
+from pytest_k8sha.plugin.fixture_support.chaos_fixture import Chaos
 from pytest_k8sha.rules.judge import Judge
 
 STOP = experiment_spec("stop", "stop", members={"component": "etcd"})

@@ -1,0 +1,112 @@
+"""The method `wait` of `Cluster`."""
+
+from __future__ import annotations
+
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, overload
+
+from pytest_k8sha.clusters.verbs.base import VerbsBase
+from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
+from pytest_k8sha.clusters.verbs.wait import STEADY, Wait
+from pytest_k8sha.clusters.verbs.wait_arguments import WaitArguments
+from pytest_k8sha.clusters.verbs.wait_group import await_all
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.verbs import conditions
+    from pytest_k8sha.clusters.verbs.conditions import WaitCondition
+    from pytest_k8sha.clusters.verbs.references import ObjectName, Reference
+    from pytest_k8sha.core.kubernetes.objects import Object
+
+__tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
+
+
+class WaitVerb(VerbsBase):
+    """Waits for objects, both for a test and for the other methods."""
+
+    @overload
+    def wait(
+        self,
+        reference: Reference,
+        condition: WaitCondition = ...,
+        namespace: str = ...,
+        *,
+        timeout: float = ...,
+    ) -> Object: ...
+
+    @overload
+    def wait(
+        self,
+        reference: str,
+        condition: WaitCondition = ...,
+        namespace: str = ...,
+        *,
+        timeout: float = ...,
+        selector: str,
+    ) -> list[Object]: ...
+
+    @overload
+    def wait(
+        self,
+        reference: list[Any] | Path,
+        condition: WaitCondition = ...,
+        namespace: str = ...,
+        *,
+        timeout: float = ...,
+    ) -> list[Object]: ...
+
+    def wait(
+        self,
+        reference: Reference | list[Any] | Path,
+        condition: WaitCondition = "",
+        namespace: str = "",
+        *,
+        timeout: float = READY_TIMEOUT,
+        selector: str = "",
+    ) -> Object | list[Object]:
+        """Waits for an object, which need not exist yet, and returns it::
+
+            cluster.wait("deployment/shop")
+            cluster.wait("deployment/shop", "Available", timeout=30)
+            cluster.wait("deployment/shop", {"status": {"readyReplicas": 2}})
+            cluster.wait("pods", selector="app=shop")
+
+        By default, waits until it is ready: a workload is rolled out, a Job complete, a claim bound. ``condition``
+        may be a value of `kubectl wait --for` (``Available``, ``jsonpath={.status.phase}=Bound``, ``create``,
+        ``delete``), a dictionary of the fields that it must have, or a function of the object.
+
+        ``reference`` may also be a list, a kind with a label ``selector``, or a YAML file of partial objects as
+        KUTTL has them. There must be at least one object, all must meet their conditions at the same time, and the
+        result is a list.
+
+        Raises `WaitFailed` as soon as the condition can no longer be met, such as when an image does not exist, or
+        else `WaitTimeout`. Both report what blocks the object.
+        """
+        resolve = partial(self._target, namespace=namespace)
+        arguments = WaitArguments(condition, resolve, self._new_wait)
+        if selector:
+            arguments.add_selected(reference, selector)
+        else:
+            arguments.add(reference)
+
+        if timeout == READY_TIMEOUT and arguments.timeout:
+            timeout = arguments.timeout
+
+        objects = []
+        for wait, look in await_all(arguments.waits, timeout):
+            objects.append(look.obj or {})
+            if look.obj and wait.goal.ready:
+                self.applied_objects.discard(look.obj)
+                arguments.warn_about_ignored_fields(wait, look.obj)
+        return objects if arguments.returns_list else objects[0]
+
+    def _new_wait(self, target: ObjectName, goal: conditions.Goal) -> Wait:
+        # Simulated pods do not crash.
+        steady = 0.0 if self.capabilities.missing(["nodes:real"]) else STEADY
+        return Wait(self.client, target, goal, uncopied=self.node_images.problems, steady=steady)
+
+    def _wait(self, target: ObjectName, goal: conditions.Goal, timeout: float) -> Object | None:
+        obj = self._new_wait(target, goal).run(timeout)
+        if obj and goal.ready:
+            self.applied_objects.discard(obj)
+        return obj

@@ -1,0 +1,76 @@
+"""Reads and validates the arguments of the marker ``chaos``."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.faults.chaos import files
+from pytest_k8sha.faults.chaos.abort import Abort
+from pytest_k8sha.faults.chaos.lint.linter import ANY_NAMESPACE
+from pytest_k8sha.faults.chaos.variables import filled_texts
+from pytest_k8sha.faults.probes.objective import Objective
+from pytest_k8sha.plugin.item_state import has_chaos_marker
+
+if TYPE_CHECKING:
+    from pytest_k8sha.faults.chaos.spec import ExperimentSpec
+
+__tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
+
+KEYS = ("objective", "abort")
+
+
+@dataclass(frozen=True)
+class Wanted:
+    """The arguments of a test's marker."""
+
+    orders: tuple[ExperimentSpec, ...]
+    objective: str | None
+    abort: Abort | None
+    paths: tuple[Path, ...] = ()
+    """The files of ``orders``. They are read again once the test's namespace is known."""
+
+
+def read(item: Any) -> Wanted | None:
+    """Reads the marker ``chaos`` of a test; returns None without one. Contacts no cluster.
+
+    Raises `UsageError` for an invalid marker, and `FileProblems` with all validation errors in its files.
+    """
+    if not has_chaos_marker(item):
+        return None
+
+    marker = item.get_closest_marker("chaos")
+    # One on a function overrides that of its class or module, but a second one beside it would be lost.
+    if sum(mark.name == "chaos" for mark in item.own_markers) > 1:
+        remedy = 'name all files in one: @pytest.mark.chaos("first.yaml", "second.yaml")'
+        raise UsageError("a test can have only one marker chaos", remedy=remedy)
+
+    unknown = sorted(set(marker.kwargs) - set(KEYS))
+    if unknown:
+        raise UsageError(
+            "the marker chaos has no such argument", value=", ".join(unknown), allowed=KEYS
+        )
+    if not marker.args or not all(isinstance(name, str | Path) for name in marker.args):
+        raise UsageError("the marker chaos takes paths of experiment files", value=marker.args)
+
+    objective = marker.kwargs.get("objective")
+    abort = marker.kwargs.get("abort")
+    if objective is not None:
+        Objective.parse(objective)
+
+    paths = tuple(resolve_path(item, name) for name in marker.args)
+    orders = tuple(files.load_for_test(filled_texts(paths, {}, lambda: ANY_NAMESPACE)))
+    return Wanted(orders, objective, Abort.parse(abort) if abort is not None else None, paths)
+
+
+def resolve_path(item: Any, name: str | Path) -> Path:
+    """Resolves a path relative to the test file, else to the project's root folder."""
+    if item is None:
+        return Path(name)
+
+    next_to_test: Path = item.path.parent / name
+    if next_to_test.exists():
+        return next_to_test
+    return Path(item.config.rootpath, name)
