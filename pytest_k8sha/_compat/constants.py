@@ -23,3 +23,6 @@ def __getattr__(name: str) -> object:
     if name != "SYSTEM_NAMESPACES":
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     return import_module("pytest_k8sha.rules.workloads.namespaces").addon_namespaces()
+
+
+NAMESPACE_NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")

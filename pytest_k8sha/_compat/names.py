@@ -171,6 +171,7 @@ NAMES = {
     },
     "clusters.verbs.port_forward": {"PATIENCE": "CONNECT_TIMEOUT"},
     "clusters.spec": {
+        "NAMESPACE": "_compat.constants:NAMESPACE_NAME",
         "ClusterOrder": "ClusterSpec",
         "PersonaOrder": "PersonaSpec",
         "TenantOrder": "TenantSpec",
@@ -398,7 +399,6 @@ NAMES = {
     "plugin.parallel.cluster_locks": {"Turns": "ClusterLocks"},
     "plugin.fixture_support.chaos_fixture": {
         "read": "plugin.fixture_support.chaos_arguments:read",
-        "Wanted": "plugin.fixture_support.chaos_arguments:Wanted",
         "KEYS": "plugin.fixture_support.chaos_arguments:KEYS",
     },
     "plugin.output.logs": {"ALL": "MAX_CLUSTER_BYTES", "EACH": "MAX_LOG_BYTES"},

@@ -26,6 +26,7 @@ from pytest_k8sha.clusters.expectations import Visitor as Visitor
 from pytest_k8sha.clusters.expectations import address
 from pytest_k8sha.clusters.methods.chart_spec import OptionalChart
 from pytest_k8sha.core.errors import FileProblem, UsageError
+from pytest_k8sha.core.kubernetes.names import is_dns_label
 from pytest_k8sha.core.model import METADATA_SERVICE, NOWHERE, Impact
 from pytest_k8sha.core.yaml_io.documents import Document, parse_file, single_mapping
 from pytest_k8sha.core.yaml_io.models import Model, validate
@@ -34,8 +35,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.registry import Registry
 
 NAME = re.compile(r"[a-z]([a-z0-9-]{0,30}[a-z0-9])?")
-NAMESPACE = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
-"""A DNS label of RFC 1123."""
 
 
 def _address_or_nowhere(value: str) -> str:
@@ -163,7 +162,7 @@ class TenantSpec(BaseModel):
     @field_validator("namespaces")
     @classmethod
     def _labels(cls, value: list[str]) -> list[str]:
-        invalid = [name for name in value if not NAMESPACE.fullmatch(name)]
+        invalid = [name for name in value if not is_dns_label(name)]
         if invalid:
             raise ValueError(f"{', '.join(map(repr, invalid))}: a lower-case DNS label is expected")
         return value

@@ -17,6 +17,7 @@ from functools import cache, lru_cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.kubernetes.names import DNS_LABEL
 from pytest_k8sha.core.model import ObjectRef, Verdict
 
 if TYPE_CHECKING:
@@ -29,7 +30,7 @@ _OPEN_PORTS = re.compile(r" → [^,]+, ([^(]+) \(")
 _GRANT = re.compile(r'allowed by ((?:Cluster)?RoleBinding) "([^"]+)" of ((?:Cluster)?Role "[^"]+")')
 """The reason that the RBAC authorizer gives. It writes a RoleBinding as ``NAME/NAMESPACE``."""
 
-NAME = "[a-z0-9](?:[a-z0-9-]*[a-z0-9])?"
+NAME = DNS_LABEL
 _LABEL = "[a-z0-9][a-z0-9…-]*"
 """Like `NAME`, with a placeholder for a random part."""
 _REF = re.compile(rf"([A-Z]\w+) (?:({_LABEL})/)?(\S+)")

@@ -13,8 +13,9 @@ from click.core import ParameterSource
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.core import commands, temporary
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.kubernetes.names import DNS_LABEL
 
-API_GROUP = re.compile(r"[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)+")
+API_GROUP = re.compile(rf"{DNS_LABEL}(\.{DNS_LABEL})+")
 """Excludes the core group, whose subresources give access to pods, and ``*``, which includes that group."""
 
 secrets_option = click.option(

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.cleanup import volume_cleanup
 from pytest_k8sha.core.errors import ApiError, K8shaError, WaitTimeout
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted
 from pytest_k8sha.core.model import LABEL_RUN
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.safety.guard import Target, escape
@@ -181,7 +182,7 @@ class Sweep:
             namespace = str(meta.get("namespace", ""))
             qualified = f"{namespace}/{name}" if namespace else name
             self._removed.append(f"{target.resource} {qualified} on {self._cluster.name}")
-            if self._dry_run or meta.get("deletionTimestamp"):
+            if self._dry_run or is_being_deleted(item):
                 continue
 
             # The label proves that the run owns the object, and the UID that it was not replaced since.
@@ -224,9 +225,10 @@ class Sweep:
                 what="the deleted namespaces are gone",
                 timeout=GONE_DEADLINE,
             )
-        for meta in (item["metadata"] for item in self._left_to_delete(_NAMESPACES)):
-            if meta["name"] in denied and not meta.get("deletionTimestamp"):
-                raise denied[meta["name"]]
+        for item in self._left_to_delete(_NAMESPACES):
+            name = item["metadata"]["name"]
+            if name in denied and not is_being_deleted(item):
+                raise denied[name]
 
     def _why_stuck(self, path: str) -> str:
         """Returns what blocks the deletion of each namespace, as the end of a message."""

@@ -13,7 +13,7 @@ from typing import Any
 
 from pytest_k8sha.core.add_ons import IgnoredMetadata
 from pytest_k8sha.core.kubernetes.containers import all_containers
-from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, labels_of
+from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, is_being_deleted, labels_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
@@ -185,7 +185,7 @@ def skipped(obj: Mapping[str, Any]) -> str:
         return "the cluster makes it"
     if kind == "Secret" and obj.get("type") == "kubernetes.io/service-account-token":
         return "a token is valid on one cluster alone"
-    if meta.get("deletionTimestamp"):
+    if is_being_deleted(obj):
         return "it was being deleted"
     if kind == "Pod" and is_terminated(obj):
         return "it has run to its end"

@@ -1,6 +1,6 @@
 """The conditions in the status of an object, and whether that status describes its current generation.
 
-Source: `Condition` in k8s.io/apimachinery/pkg/apis/meta/v1.
+Source: `FindStatusCondition` in k8s.io/apimachinery/pkg/api/meta, which does not ignore case.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""The requests and limits that LimitRanges give to containers without their own."""
+"""The requests and limits that LimitRanges give to containers without their own.
+
+Source: `mergePodResourceRequirements` in plugin/pkg/admission/limitranger.
+"""
 
 from __future__ import annotations
 

@@ -3,7 +3,9 @@
 Each name is a path segment, and most kinds have a stricter rule. Roles and bindings have none: their names can have
 any length, and contain spaces and control characters.
 
-Source: https://kubernetes.io/docs/concepts/overview/working-with-objects/names/
+Sources: `IsDNS1123Label`, `IsDNS1123Subdomain`, `IsQualifiedName` and `IsValidLabelValue` in
+k8s.io/apimachinery/pkg/util/validation, and
+https://kubernetes.io/docs/concepts/overview/working-with-objects/names/#path-segment-names
 """
 
 from __future__ import annotations
@@ -12,8 +14,10 @@ import re
 
 PATH_SEGMENT = 'a string without / and %, other than "." and "..", is expected'
 
-_DNS_LABEL = r"[a-z0-9](?:[-a-z0-9]*[a-z0-9])?"
-_SUBDOMAIN = re.compile(rf"{_DNS_LABEL}(?:\.{_DNS_LABEL})*\Z")
+DNS_LABEL = r"[a-z0-9](?:[-a-z0-9]*[a-z0-9])?"
+"""The pattern of a DNS-1123 label of any length, for use in other patterns."""
+
+_SUBDOMAIN = re.compile(rf"{DNS_LABEL}(?:\.{DNS_LABEL})*\Z")
 _LABEL = re.compile(r"(?:[A-Za-z0-9](?:[-A-Za-z0-9_.]*[A-Za-z0-9])?)?\Z")
 
 
@@ -25,6 +29,11 @@ def is_path_segment(name: object) -> bool:
         and "/" not in name
         and "%" not in name
     )
+
+
+def is_dns_label(text: str) -> bool:
+    """Whether a text may name a namespace (DNS-1123 label, at most 63 characters)."""
+    return len(text) <= 63 and re.fullmatch(DNS_LABEL, text) is not None
 
 
 def is_subdomain(text: str) -> bool:

@@ -1,6 +1,6 @@
 """Whether a node accepts new pods. `taints` says which ones.
 
-Source: https://kubernetes.io/docs/reference/node/node-status/
+Source: https://kubernetes.io/docs/reference/node/node-status/#condition
 """
 
 from __future__ import annotations

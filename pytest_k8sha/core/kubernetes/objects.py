@@ -38,4 +38,4 @@ def value_at(obj: Any, path: str) -> Any:
 
 def is_being_deleted(obj: Mapping[str, Any]) -> bool:
     """Returns whether the object has a deletion timestamp."""
-    return bool(obj["metadata"].get("deletionTimestamp"))
+    return bool((obj.get("metadata") or {}).get("deletionTimestamp"))

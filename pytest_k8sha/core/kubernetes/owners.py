@@ -1,6 +1,7 @@
 """The owners of an object, and the workload of a pod.
 
-Source: `GetControllerOf` in k8s.io/apimachinery/pkg/apis/meta/v1.
+Sources: `GetControllerOf` in k8s.io/apimachinery/pkg/apis/meta/v1, and `daemonSetFilter` and
+`mirrorPodFilter` in k8s.io/kubectl/pkg/drain.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Applies JSON merge patches and JSON patches to objects in memory."""
+"""Applies JSON merge patches and JSON patches to objects in memory.
+
+Sources: RFC 7396 for merge patches, and `Patch.Apply` in github.com/evanphx/json-patch.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +25,7 @@ class PatchOperation(BaseModel):
 
 
 def merge(target: Any, patch: Any) -> Any:
-    """Applies a JSON merge patch (RFC 7386, section 2), and returns a new value."""
+    """Applies a JSON merge patch (RFC 7396, section 2), and returns a new value."""
     if not isinstance(patch, dict):
         return copy.deepcopy(patch)
 

@@ -1,6 +1,7 @@
 """The state of a pod and of its containers.
 
-Sources: https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/ and pkg/kubelet/images/types.go.
+Source: https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/. The reasons are among
+the errors in pkg/kubelet/images, pkg/kubelet/kuberuntime and k8s.io/cri-api/pkg/errors.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Label selectors, as the API server evaluates them."""
+"""Label selectors, as the API server evaluates them.
+
+Sources: `LabelSelectorAsSelector` in k8s.io/apimachinery/pkg/apis/meta/v1, and
+`Requirement.Matches` in k8s.io/apimachinery/pkg/labels.
+"""
 
 from __future__ import annotations
 
@@ -75,7 +79,7 @@ def covers(selector: Mapping[str, str] | None, labels: Mapping[str, str]) -> boo
 
 
 def text(selector: Mapping[str, Any] | None) -> str:
-    """A selector as ``kubectl get -l`` takes it, for messages."""
+    """A selector for messages. ``kubectl get -l`` does not accept its words ``exists`` and ``absent``."""
     if selector is None:
         return "no selector"
     if not is_label_selector(selector):

@@ -1,6 +1,7 @@
 """Parses and formats the timestamps of the API, which follow RFC 3339.
 
-Source: `Time` and `MicroTime` in k8s.io/apimachinery/pkg/apis/meta/v1.
+Source: `Time` and `MicroTime` in k8s.io/apimachinery/pkg/apis/meta/v1. Unlike them, this module also
+parses other forms of ISO 8601, such as a time without a zone.
 """
 
 from __future__ import annotations

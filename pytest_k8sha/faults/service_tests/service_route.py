@@ -13,6 +13,7 @@ from pytest_k8sha.clusters.verbs.pods import pods_of
 from pytest_k8sha.clusters.verbs.port_forward import HOST, PortForward
 from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
 from pytest_k8sha.core.errors import ClusterLost, Inconclusive, K8shaError, UsageError, WaitFailed
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.kubernetes.ports import protocol_of
 from pytest_k8sha.core.kubernetes.selectors import covers
@@ -226,12 +227,9 @@ def await_termination(cluster: Cluster, namespace: str) -> None:
     """Waits until the namespace has no terminating pods. Raises `WaitTimeout` well after the longest grace period."""
 
     def terminating() -> dict[str, int]:
-        pods = [pod["metadata"] for pod in cluster.resource("v1", "Pod").list(namespace)]
-        return {
-            pod["name"]: pod.get("deletionGracePeriodSeconds", 0)
-            for pod in pods
-            if pod.get("deletionTimestamp")
-        }
+        pods = cluster.resource("v1", "Pod").list(namespace)
+        deleted = [pod["metadata"] for pod in pods if is_being_deleted(pod)]
+        return {meta["name"]: meta.get("deletionGracePeriodSeconds", 0) for meta in deleted}
 
     eventually(
         terminating,

@@ -13,6 +13,7 @@ from itertools import accumulate
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock, commands
+from pytest_k8sha.core.kubernetes.names import is_dns_label
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.reports.findings import foreign_clusters, of_result
 from pytest_k8sha.reports.threshold import is_open, unproved
@@ -29,7 +30,6 @@ _OUTCOMES = ("fail", "error", "warn", "skip", "pass")
 _SEVERITIES = ("critical", "high", "medium", "low", "")
 _LINT = {"error": ("fail", "high"), "warning": ("warn", "medium"), "note": ("warn", "low")}
 """The result and the severity in OpenReports for each severity of the linter."""
-_DNS_LABEL = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?")
 
 Entry = dict[str, Any]
 
@@ -176,7 +176,7 @@ def _list(entries: dict[str, list[Entry]]) -> dict[str, Any]:
             ref = entry.get("resources", [{}])[0]
             # A finding about a Namespace belongs in that namespace.
             namespace = ref.get("name" if ref.get("kind") == "Namespace" else "namespace", "")
-            if not _DNS_LABEL.fullmatch(namespace):
+            if not is_dns_label(namespace):
                 namespace = ""
             by_namespace.setdefault(namespace, []).append(entry)
 
@@ -219,7 +219,7 @@ def _report(name: str, namespace: str, entries: Iterable[Entry]) -> dict[str, An
 
 def _object_name(name: str) -> str:
     """Makes a name a DNS label. A digest keeps different names apart."""
-    if _DNS_LABEL.fullmatch(name):
+    if is_dns_label(name):
         return name
     readable = re.sub("[^a-z0-9]+", "-", name.lower())[:50]
     digest = sha256(ascii(name).encode()).hexdigest()[:8]

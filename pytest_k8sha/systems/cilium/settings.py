@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from pytest_k8sha.core.kubernetes.flags import parse_flags
+from pytest_k8sha.core.kubernetes.names import is_dns_label
 from pytest_k8sha.extension import (
     Container,
     FieldPath,
@@ -249,7 +250,7 @@ def identity_mistakes(settings: Settings) -> Iterator[Finding]:
             NOT_SHARED, "default-cluster-name", "cluster-id", message, remedy, "cluster-name"
         )
 
-    is_valid_name = re.fullmatch(r"[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?", name)
+    is_valid_name = is_dns_label(name) and len(name) <= 32
     if not is_valid_name and not settings.is_before(1, 17):
         message = f"the agent does not start: {settings.name('cluster-name')} is invalid"
         remedy = "use at most 32 lower-case letters, digits and hyphens, with a letter or digit at both ends"

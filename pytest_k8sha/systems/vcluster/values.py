@@ -11,6 +11,7 @@ from functools import cache
 from pathlib import Path
 
 from pytest_k8sha.core import yaml_io
+from pytest_k8sha.core.kubernetes.names import DNS_LABEL
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.core.yaml_io.tree import Node
 from pytest_k8sha.extension import (
@@ -68,7 +69,7 @@ _HOST_ACCESS = {
     "networking.advanced.fallbackHostCluster fallbackHostDns": "resolve the names of all Services of the host",
 }
 """Switches in both layouts, with what each lets the guest's administrator do."""
-_NAME = re.compile(r"[a-z0-9]([a-z0-9-]*[a-z0-9])?")
+_NAME = re.compile(DNS_LABEL)
 TOP_KEY = re.compile(
     r'(?m)(?:^|")(?:sync|controlPlane|policies|networking|vcluster|syncer|isolation|exportKubeConfig|mapServices'
     r'|privateNodes)"?:'

@@ -6,12 +6,12 @@ servers all renew the same Lease. That is a limit of this machine, and no fault 
 
 from __future__ import annotations
 
-import re
 import socket
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.names import is_label_value
 from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.faults.probes.cluster_health import control_plane
@@ -19,8 +19,6 @@ from pytest_k8sha.faults.probes.cluster_health import control_plane
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.probes.cluster_health.control_plane import Endpoint
-
-_LABEL_VALUE = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?")
 
 
 def servers_sharing(
@@ -48,7 +46,8 @@ def judge_identities(
     servers: list[Endpoint], sharing: list[Endpoint], leases: list[dict[str, Any]], now: float
 ) -> Iterator[Finding]:
     """Like `control_plane.judge_identities`, where the servers in ``sharing`` count as one."""
-    if not leases and not _LABEL_VALUE.fullmatch(socket.gethostname()):
+    hostname = socket.gethostname()
+    if not leases and not (hostname and is_label_value(hostname)):
         # An API server labels its Lease with its host name, and cannot create it with an invalid label.
         reason = "it cannot create a Lease, because the host name of this machine is not a valid label value"
         for server in servers:

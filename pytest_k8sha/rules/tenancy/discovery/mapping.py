@@ -10,8 +10,9 @@ from typing import Any
 from pydantic import BaseModel, ConfigDict, Field, field_validator
 
 from pytest_k8sha.clusters.kube import kubeconfig
-from pytest_k8sha.clusters.spec import NAME, NAMESPACE, Expectations, PersonaSpec, TenantSpec
+from pytest_k8sha.clusters.spec import NAME, Expectations, PersonaSpec, TenantSpec
 from pytest_k8sha.core.errors import FileProblem, FileProblems, UsageError
+from pytest_k8sha.core.kubernetes.names import is_dns_label
 from pytest_k8sha.core.yaml_io.documents import parse_file, single_mapping
 from pytest_k8sha.core.yaml_io.models import message_of, validate
 from pytest_k8sha.rules.tenancy.promises import PROMISES
@@ -55,7 +56,7 @@ class Mapped(BaseModel):
     @classmethod
     def _namespaces(cls, value: list[str]) -> list[str]:
         for name in value:
-            if not NAMESPACE.fullmatch(name):
+            if not is_dns_label(name):
                 raise ValueError(f"{name!r}: a lower-case DNS label is expected")
             if value.count(name) > 1:
                 raise ValueError(f"{name!r} is listed twice")
@@ -89,7 +90,7 @@ class MappingFile(BaseModel):
     @classmethod
     def _patterns(cls, value: list[str]) -> list[str]:
         for pattern in value:
-            if not NAMESPACE.fullmatch(pattern.replace("*", "x")):
+            if not is_dns_label(pattern.replace("*", "x")):
                 raise ValueError(
                     f"{pattern!r}: a lower-case DNS label is expected, where * stands for any text"
                 )

@@ -19,6 +19,7 @@ from dataclasses import dataclass, field
 from itertools import takewhile
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted
 from pytest_k8sha.core.model import LABEL_OWNER, LABEL_RUN, PLATFORM
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.denial import WEBHOOK, Denial
@@ -287,7 +288,7 @@ def _candidates(namespaces: Iterable[Object]) -> list[Object]:
     metas = []
     for namespace in namespaces:
         meta = namespace["metadata"]
-        if not meta.get("deletionTimestamp") and LABEL_RUN not in (meta.get("labels") or {}):
+        if not is_being_deleted(namespace) and LABEL_RUN not in (meta.get("labels") or {}):
             metas.append(meta)
     return metas
 

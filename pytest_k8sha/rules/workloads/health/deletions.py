@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.conditions import condition, is_ready, true_conditions
-from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.core.model import ObjectRef
@@ -41,7 +41,7 @@ def symptoms(state: ClusterState) -> Iterator[Symptom]:
     """Yields a symptom for each object that is being deleted."""
     deleted = []
     for objects in state.objects.values():
-        deleted += [obj for obj in objects if "deletionTimestamp" in obj["metadata"]]
+        deleted += [obj for obj in objects if is_being_deleted(obj)]
 
     by_namespace = grouped((namespace_of(obj), obj) for obj in deleted)
     by_owner = grouped((owner_of(obj).get("uid", ""), obj) for obj in deleted)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.normalize import built_in
 from pytest_k8sha.core.errors import RequestError
-from pytest_k8sha.core.kubernetes.objects import labels_of
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -68,7 +68,7 @@ def remains(cluster: Cluster, tenant: Tenant) -> Remains:
 
         for obj in items:
             if _belongs_to(tenant, identifiers, kind, obj):
-                left.found.append(_leftover(tenant, kind, obj["metadata"]))
+                left.found.append(_leftover(tenant, kind, obj))
     return left
 
 
@@ -91,8 +91,9 @@ def _belongs_to(
     return is_custom and tenant.name in meta["name"]
 
 
-def _leftover(tenant: Tenant, kind: Kind, meta: dict[str, Any]) -> Leftover:
-    terminating = bool(meta.get("deletionTimestamp"))
+def _leftover(tenant: Tenant, kind: Kind, obj: dict[str, Any]) -> Leftover:
+    meta = obj["metadata"]
+    terminating = is_being_deleted(obj)
     finalizers = tuple(meta.get("finalizers") or ()) if terminating else ()
 
     # The garbage collector deletes what a deleted namespace owned.

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, replace
@@ -10,6 +9,7 @@ from pathlib import Path
 
 from pytest_k8sha.clusters.verbs.sources import read as read_manifests
 from pytest_k8sha.core.errors import FileProblem, FileProblems, UsageError
+from pytest_k8sha.core.kubernetes.names import is_subdomain
 from pytest_k8sha.systems.helm.releases import chart_file, folders, sources
 from pytest_k8sha.systems.helm.releases.configuration import Chart, Configuration
 from pytest_k8sha.systems.helm.releases.values import Values
@@ -20,7 +20,6 @@ from pytest_k8sha.systems.helm.upgrades.input_errors import InputErrors
 from pytest_k8sha.systems.helm.upgrades.previous_version import Finder, Previous
 
 CI_VALUES = "ci/*values.yaml"
-_RELEASE = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*")
 
 
 @dataclass(frozen=True)
@@ -244,7 +243,7 @@ def _check_release(release: str) -> None:
     if not release:
         return
 
-    if not _RELEASE.fullmatch(release) or len(release) > sources.LONGEST_RELEASE:
+    if not is_subdomain(release) or len(release) > sources.LONGEST_RELEASE:
         remedy = f"use at most {sources.LONGEST_RELEASE} lowercase letters and digits, with hyphens between them"
         raise UsageError("the name of the release is invalid", value=release, remedy=remedy)
 
