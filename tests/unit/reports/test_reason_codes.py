@@ -55,7 +55,7 @@ def record_with(*findings, error=None, has_code=True, check="AVL-PDB-001"):
     if has_code:
         data["reason_code"] = ReasonCode.of(verdict, findings, error)
 
-    record = record_of(data, result("passed", "A"), gone={"name": "east", "teams": TEAMS})
+    record = record_of(data, result("passed", "A"), cluster_entry={"name": "east", "teams": TEAMS})
     record.lines[-1]["data"].update(other_failures=0)
     return record
 

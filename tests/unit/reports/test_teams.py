@@ -54,7 +54,8 @@ def model_of(
     *results: dict[str, Any], teams: dict[str, str] | None = TEAMS, **start: Any
 ) -> ReportModel:
     record = record_of(
-        *results, gone={"name": "east", "made": False, **({"teams": teams} if teams else {})}
+        *results,
+        cluster_entry={"name": "east", "made": False, **({"teams": teams} if teams else {})},
     )
     record.lines[0]["data"].update(start)
     record.lines[-1]["data"].update(other_failures=0, exitstatus=1)

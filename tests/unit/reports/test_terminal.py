@@ -57,7 +57,7 @@ def random_model(rng: random.Random) -> ReportModel:
         )
     lost = {"name": "lost", "problem": text_of(rng), "unjudged": 9}
     model = merge(
-        [record_of(*results, gone=lost, **dict.fromkeys(clusters, f"uid-{rng.random()}"))]
+        [record_of(*results, cluster_entry=lost, **dict.fromkeys(clusters, f"uid-{rng.random()}"))]
     )
     model.teardowns = [Teardown(text_of(rng), "c0", text_of(rng), text_of(rng), "r1")] * rng.choice(
         [1, 50]
