@@ -6,7 +6,6 @@ import importlib
 import json
 import re
 from functools import cache
-from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -181,7 +180,8 @@ def default_role():
 def test_besides_reading_the_role_only_reviews_access_and_impersonates(default_role):
     other_permissions = set()
     for rule in default_role["rules"]:
-        other_permissions.update(product(set(rule["verbs"]) - READ_VERBS, rule["resources"]))
+        for verb in set(rule["verbs"]) - READ_VERBS:
+            other_permissions.update((verb, resource) for resource in rule["resources"])
 
     assert other_permissions == {
         ("create", "subjectaccessreviews"),

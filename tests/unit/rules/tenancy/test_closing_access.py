@@ -148,7 +148,11 @@ def test_access_that_two_bindings_granted_is_not_new_when_only_the_cluster_wide_
 
 
 def of_earlier_release(world):
-    """Its codes had twelve resources, those for which the server named the binding, and one rule of a public role."""
+    """Returns the findings with the cause codes of an earlier release.
+
+    They listed at most twelve resources, only those for which the server named the binding, and one rule of a public
+    role.
+    """
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(access, "trace_bindings", lambda _: None)
         patch.setattr(

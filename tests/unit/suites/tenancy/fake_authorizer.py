@@ -25,7 +25,7 @@ EVERYWHERE = "*"
 
 @dataclass(frozen=True)
 class Grant:
-    """A right of a user or group in a namespace, in each (`EVERYWHERE`), or at the cluster scope as well."""
+    """A permission of a user or group, in one namespace or cluster-wide (`EVERYWHERE`)."""
 
     subject: str
     namespace: str
@@ -39,20 +39,20 @@ class Grant:
 
 @dataclass
 class Server:
-    """An API server and its authoriser; acts for a cluster and its client."""
+    """Stands in for both a cluster and its client."""
 
     ref = ObjectRef.for_name("x", "Cluster")
 
     grants: list[Grant]
     complete: bool = True
+    """Whether a rules review is complete. With a webhook authorizer, it is not."""
     rules: bool = True
     """Whether rules reviews are answered."""
     webhook_down: bool = False
-    """Whether a webhook authoriser does not answer, so that nothing but an allow is sure."""
+    """Whether each review that is not allowed has an evaluation error."""
     abac: bool = False
     """Whether it decides by a file: it lists its rules, knows no RoleBinding, and gives a reason when it refuses."""
     reviews: list[dict[str, Any]] = field(default_factory=list)
-    subject: tuple[str, ...] = ()
     unavailable: dict[str, str] = field(default_factory=dict)
     """The API groups whose discovery fails, with the reason."""
     kinds = KINDS
@@ -103,13 +103,15 @@ class Server:
                 raise ApiError(500, method=method, path=path, message="no answer came")
             namespace = body["spec"]["namespace"]
             granted = [
-                g
-                for g in self.grants
-                if g.listed and g.subject in subject and g.namespace in {namespace, EVERYWHERE}
+                grant
+                for grant in self.grants
+                if grant.listed
+                and grant.subject in subject
+                and grant.namespace in {namespace, EVERYWHERE}
             ]
             return {
                 "status": {
-                    "resourceRules": [policy_rule(g) for g in granted],
+                    "resourceRules": [policy_rule(grant) for grant in granted],
                     "incomplete": not self.complete,
                 }
             }
@@ -130,12 +132,13 @@ class Server:
                 and not wanted.get("subresource")
             ):
                 return {"allowed": True, "reason": f"allowed to {grant.subject}"}
-        explanation = {"reason": "No policy matched."} if self.abac else {}
-        return {
-            "allowed": False,
-            **explanation,
-            **({"evaluationError": "the webhook is away"} if self.webhook_down else {}),
-        }
+
+        status = {"allowed": False}
+        if self.abac:
+            status["reason"] = "No policy matched."
+        if self.webhook_down:
+            status["evaluationError"] = "the webhook is away"
+        return status
 
 
 def named(name: str) -> dict[str, Any]:
