@@ -18,21 +18,20 @@ if TYPE_CHECKING:
 
 # pytester forgets what a run in this process imported, and a class that is imported twice is two classes.
 for _name in (
-    *(
-        "kubernetes.client",
-        "kubernetes.config",
-        "pytest_k8sha.clusters.kube.client",
-        "pytest_k8sha.clusters.providers.registry",
-    ),
-    *(
-        "pytest_k8sha.reports.html",
-        "pytest_k8sha.reports.terminal",
-        "pytest_k8sha.plugin.collection.parametrise",
-    ),
-    *(
-        f"pytest_k8sha.plugin.{name}"
-        for name in ("html", "live", "provision", "results", "tools", "trials", "xdist")
-    ),
+    "kubernetes.client",
+    "kubernetes.config",
+    "pytest_k8sha.clusters.kube.client",
+    "pytest_k8sha.clusters.providers.registry",
+    "pytest_k8sha.plugin.collection.parametrise",
+    "pytest_k8sha.plugin.fixture_support.chaos_fixture",
+    "pytest_k8sha.plugin.fixture_support.fixture_helpers",
+    "pytest_k8sha.plugin.output.html",
+    "pytest_k8sha.plugin.parallel.xdist",
+    "pytest_k8sha.plugin.provision",
+    "pytest_k8sha.plugin.recording.results",
+    "pytest_k8sha.plugin.registration",
+    "pytest_k8sha.reports.html",
+    "pytest_k8sha.reports.terminal",
 ):
     import_module(_name)
 

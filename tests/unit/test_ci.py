@@ -238,7 +238,6 @@ TESTS = """
 import sys
 from dataclasses import replace
 from pathlib import Path
-from pytest_k8sha import _clock
 from pytest_k8sha.core.wait import eventually
 
 def test_good():

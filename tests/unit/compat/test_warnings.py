@@ -175,6 +175,20 @@ def test_the_package_uses_no_earlier_name():
     assert _uses(path for path in paths if path.parent.name != "_compat") == {}
 
 
+def test_the_tests_and_scripts_use_no_earlier_name():
+    """Except those that are about earlier releases."""
+    paths = [
+        path for folder in ("tests", "benchmarks", "ci") for path in ROOT.glob(f"{folder}/**/*.py")
+    ]
+    about_earlier_releases = re.compile(r"/compat/|earlier|/lint/test_declarations")
+
+    current = [
+        path for path in paths if not about_earlier_releases.search(str(path.relative_to(ROOT)))
+    ]
+
+    assert _uses(current) == {}
+
+
 def test_the_manual_and_the_examples_use_no_earlier_name():
     pages = [path for path in ROOT.glob("docs/*.md") if path.name != "upgrading.md"]
     programs = [*ROOT.glob("examples/**/*.py"), *ROOT.glob("templates/**/*.py")]

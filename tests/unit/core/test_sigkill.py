@@ -42,7 +42,8 @@ def folders(tmp_path, monkeypatch):
 @contextmanager
 def running(code):
     """Runs the code until it has created the file ``ready``."""
-    head = "import signal, sys\nfrom pathlib import Path\nfrom pytest_k8sha.core import files, processes, temporary\n"
+    head = "import signal, sys\nfrom pathlib import Path\nfrom pytest_k8sha.core import files, temporary\n"
+    head += "from pytest_k8sha.core.runtime import processes\n"
     program = processes.start([sys.executable, "-c", head + code], log=Path("log"), detached=True)
     try:
         eventually(Path("ready").exists, what="the program is ready", timeout=60, interval=0.02)

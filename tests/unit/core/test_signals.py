@@ -138,7 +138,8 @@ def test_no_package_is_left_half_loaded(tmp_path: Path, number: signal.Signals) 
 def test_an_import_without_end_is_interrupted(tmp_path: Path) -> None:
     """No thread has to wait for a module that waits itself."""
     (tmp_path / "slow.py").write_text(f"{HEAD}Path('begun').touch()\nuntil('never')")
-    text = "from pytest_k8sha.core import signals\nsignals.LOADING = 0.2\nwith Interruption():\n    import slow"
+    text = "from pytest_k8sha.core.runtime import signals\n"
+    text += "signals.LOADING = 0.2\nwith Interruption():\n    import slow"
     with heeding(signal.SIGHUP):
         child = Child(tmp_path, text)
     child.reaches("begun")

@@ -49,7 +49,7 @@ BUDGET = ObjectRef("PodDisruptionBudget", "api", "pay", "policy/v1")
 def read_only_checks():
     """The read-only checks of the systems and of workloads, by id."""
     functions = [function for _, function in checks_by_id().values()]
-    for module in pkgutil.iter_modules(workloads.__path__, f"{workloads.__name__}."):
+    for module in pkgutil.walk_packages(workloads.__path__, f"{workloads.__name__}."):
         functions += filter(inspect.isfunction, vars(import_module(module.name)).values())
     return {spec.id: f for f in functions if (spec := spec_of(f)) and spec.impact is Impact.OBSERVE}
 

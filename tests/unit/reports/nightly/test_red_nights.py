@@ -100,7 +100,8 @@ def test_a_refused_push_and_a_bug_are_notified(site):
 
 def test_sigterm_is_notified(site):
     code = (
-        "import signal; from pathlib import Path; from pytest_k8sha.cli import app, nightly\n"
+        "import signal; from pathlib import Path; from pytest_k8sha.cli import app\n"
+        "from pytest_k8sha.cli.production import nightly\n"
         "nightly._observer = lambda *_: (Path('ready').touch(), signal.pause())\n"
         "app.app.run()"
     )

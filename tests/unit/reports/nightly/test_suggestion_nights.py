@@ -133,7 +133,8 @@ def test_a_night_whose_reader_has_gone_finishes_its_work(site):
     """The exit code is that of the night, here for a cluster that is down."""
     code = (
         "import os\n"
-        "from pytest_k8sha.cli import app, nightly\n"
+        "from pytest_k8sha.cli import app\n"
+        "from pytest_k8sha.cli.production import nightly\n"
         "from pytest_k8sha.core.errors import ProgramFailed\n"
         "def observe(*_): raise ProgramFailed('no answer')\n"
         "nightly._observer = lambda *_: (['east'], observe)\n"

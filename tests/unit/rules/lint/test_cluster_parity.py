@@ -58,7 +58,7 @@ NEEDS_A_CLUSTER = {
         "storage/ceph-too-few-hosts",
     ],
     "a controller writes the object or the field": [
-        "availability/api-ghost-*",
+        "availability/api-stale-*",
         "availability/webhook-one-replica",
         "gateways/submariner-without-standby",
         "linkerd/linkerd-gateway-down",
