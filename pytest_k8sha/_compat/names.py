@@ -307,6 +307,9 @@ NAMES = {
         "KUSTOMIZATIONS": "rules.lint.sources.unrendered:KUSTOMIZATIONS",
         "REFERENCES": "_compat.constants:REFERENCES",
     },
+    "rules.lint.manifest_rules.tenancy_rules": {
+        "quotas": "suites.tenancy.fair_share.quota_coverage:quotas"
+    },
     "rules.lint.manifest_set": {"CONTROLLER_LABELS": "_compat.system_constants:CONTROLLER_LABELS"},
     "rules.lint.for_systems.mistakes": {
         "HIDDEN_FAILURE": "rules.lint.containers.backups:HIDDEN_FAILURE",
@@ -873,7 +876,7 @@ NAMES = {
         "OBEYED": "LABEL_PROPAGATION_TIMEOUT",
     },
     "suites.tenancy.fair_share.quota": {
-        "BOUNDED": "rules.tenancy.resource_usage.resource_limits:BOUNDED",
+        "BOUNDED": "suites.tenancy.fair_share.quota_coverage:BOUNDED",
         "CONFLICT": "CONFLICT_TIMEOUT",
         "COPIES": "MAX_CONTAINERS",
         "FILL": "MAX_CREATED_OBJECTS",
@@ -1228,6 +1231,8 @@ NAMES = {
     },
     "rules.tenancy.template": {"COUNTED": "QUOTA_STATUS_TIMEOUT", "taken": "already_exists"},
     "rules.tenancy.resource_usage.resource_limits": {
+        "bounded": "suites.tenancy.fair_share.quota_coverage:bounded",
+        "BOUNDED": "suites.tenancy.fair_share.quota_coverage:BOUNDED",
         "small": "suites.tenancy.fair_share.sized_pods:small",
         "sized": "suites.tenancy.fair_share.sized_pods:sized",
         "STEP": "suites.tenancy.fair_share.sized_pods:STEP",

@@ -20,6 +20,7 @@ from pytest_k8sha.rules.tenancy.tenant import Tenant
 from pytest_k8sha.rules.workloads.model import Inventory, Workload
 from pytest_k8sha.rules.workloads.pod_specs import containers
 from pytest_k8sha.suites.tenancy.admission import pod_violations
+from pytest_k8sha.suites.tenancy.fair_share import quota_coverage
 from tests.integration.rules.helpers.control_plane import (
     CONTAINER,
     DEADLINE,
@@ -182,7 +183,7 @@ def objects_that_consume(resource, namespace):
 
 def is_reported_as_bounded(resource, namespace, quotas):
     """The answer of TEN-QUO-003."""
-    findings = {finding.subject: finding for finding in resource_limits.bounded(namespace, quotas)}
+    findings = {finding.subject: finding for finding in quota_coverage.bounded(namespace, quotas)}
     return findings[f"{namespace}: {resource}"].is_passed
 
 

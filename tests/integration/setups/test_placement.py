@@ -25,9 +25,9 @@ from pytest_k8sha.faults.chaos.preflight import pod_target
 from pytest_k8sha.faults.probes import traffic_thresholds
 from pytest_k8sha.faults.service_tests.faults import WorkloadFaults
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.tenancy.resource_usage.quota_remedies import QuotaRemedies
 from pytest_k8sha.rules.workloads import inventory
 from pytest_k8sha.suites.availability.disruptions import draining
+from pytest_k8sha.suites.tenancy.fair_share.quota_remedies import QuotaRemedies
 from tests.integration.setups.helpers.lab import Lab
 
 SELECTOR = {"matchLabels": {"app": "web"}}

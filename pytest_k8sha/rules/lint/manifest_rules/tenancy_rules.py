@@ -1,12 +1,11 @@
-"""The tenancy rules for manifests: RBAC, NetworkPolicies, admission policies and quotas."""
+"""The tenancy rules for manifests: RBAC, NetworkPolicies and admission policies."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.tenancy.admission_rules import AdmissionRule
@@ -20,8 +19,6 @@ from pytest_k8sha.rules.tenancy.permissions.rbac_public import (
     subjects_of,
 )
 from pytest_k8sha.rules.tenancy.permissions.rbac_rules import GROUP as RBAC
-from pytest_k8sha.rules.tenancy.resource_usage import resource_limits
-from pytest_k8sha.rules.tenancy.resource_usage.quota_remedies import QuotaRemedies
 from pytest_k8sha.rules.workloads.objects import subject
 
 if TYPE_CHECKING:
@@ -52,7 +49,7 @@ BUILT_IN = {
 """Roles that every cluster has, each with one of its rules."""
 
 
-def _of_kind(applied: ManifestSet, group: str, *kinds: str) -> list[Manifest]:
+def of_kind(applied: ManifestSet, group: str, *kinds: str) -> list[Manifest]:
     """Selects manifests by group and kind, since other API groups also have a NetworkPolicy or a Role."""
     return [manifest for manifest in applied.of_kind(*kinds) if manifest.group == group]
 
@@ -65,8 +62,8 @@ def _roles(applied: ManifestSet) -> Roles:
     for name in grants.DEFAULT_BINDINGS:
         built_in.append({"metadata": {"name": name}})
 
-    roles = [manifest.data for manifest in _of_kind(applied, RBAC, "Role")]
-    cluster_roles = [manifest.data for manifest in _of_kind(applied, RBAC, "ClusterRole")]
+    roles = [manifest.data for manifest in of_kind(applied, RBAC, "Role")]
+    cluster_roles = [manifest.data for manifest in of_kind(applied, RBAC, "ClusterRole")]
     return Roles(roles, [*built_in, *cluster_roles])
 
 
@@ -74,7 +71,7 @@ def _bindings(
     applied: ManifestSet, selected: Callable[[str], bool]
 ) -> Iterator[tuple[Manifest, list[str]]]:
     """Yields each binding that has a ``selected`` subject, with those subjects."""
-    for manifest in _of_kind(applied, RBAC, "RoleBinding", "ClusterRoleBinding"):
+    for manifest in of_kind(applied, RBAC, "RoleBinding", "ClusterRoleBinding"):
         subjects = [name for name in subjects_of(manifest.data) if selected(name)]
         if subjects:
             yield manifest, subjects
@@ -137,7 +134,7 @@ def public_subjects(applied: ManifestSet) -> Iterator[Finding]:
             reported.add(grant.role)
             yield _failed(manifest, grant, "subjects")
 
-    for manifest in _of_kind(applied, RBAC, "Role", "ClusterRole"):
+    for manifest in of_kind(applied, RBAC, "Role", "ClusterRole"):
         if not _is_bound_by_default(manifest) or f"{manifest.kind} {manifest.name}" in reported:
             continue
 
@@ -188,7 +185,7 @@ def _allows_creating_pods(role: Object) -> bool:
 
 def unused_policies(applied: ManifestSet) -> Iterator[Finding]:
     """Each NetworkPolicy is valid and, if the manifests include the pods, selects at least one."""
-    manifests = _of_kind(applied, NETWORKING, "NetworkPolicy")
+    manifests = of_kind(applied, NETWORKING, "NetworkPolicy")
     if not manifests:
         return  # importing their model takes longer than linting most folders
 
@@ -245,14 +242,14 @@ def _pods(applied: ManifestSet) -> dict[str, list[Pod]]:
 
 def operations(applied: ManifestSet) -> Iterator[Finding]:
     """Each policy and webhook that validates new workloads also validates their updates."""
-    for manifest in _of_kind(applied, ADMISSION, "ValidatingWebhookConfiguration"):
+    for manifest in of_kind(applied, ADMISSION, "ValidatingWebhookConfiguration"):
         for index, webhook in enumerate(manifest.data.get("webhooks") or []):
             rule = AdmissionRule(
                 f"webhook {webhook['name']}", webhook, tuple(webhook.get("rules") or ()), ""
             )
             yield _operations(manifest.data, rule, f"webhooks[{index}].rules")
 
-    for manifest in _of_kind(applied, ADMISSION, "ValidatingAdmissionPolicy"):
+    for manifest in of_kind(applied, ADMISSION, "ValidatingAdmissionPolicy"):
         constraints = (manifest.data.get("spec") or {}).get("matchConstraints") or {}
         rules = tuple(constraints.get("resourceRules") or ())
         rule = AdmissionRule(f"policy {manifest.name}", manifest.data, rules, "")
@@ -266,53 +263,3 @@ def _operations(obj: Object, rule: AdmissionRule, field: str) -> Finding:
     return Finding.that(
         not resources, obj, text if resources else "it validates updates", field=field, code=code
     )
-
-
-def quotas(applied: ManifestSet) -> Iterator[Finding]:
-    """A namespace with a ResourceQuota limits every resource that it shares with other namespaces."""
-    manifests = _of_kind(applied, "", "ResourceQuota")
-    by_namespace = grouped((m.namespace, resource_limits.quota_of(m.data)) for m in manifests)
-    for namespace, written in by_namespace.items():
-        if all(_is_for_system_pods(quota.classes) for quota in written):
-            continue  # not a tenant: some clusters require this quota for an add-on's critical pods
-        if all(_counts_only_other_groups(quota.hard) for quota in written):
-            continue  # it comes with an add-on, and limits only the number of its objects
-
-        unbounded = {}
-        for result in resource_limits.bounded(namespace, written):
-            if not result.is_passed:
-                resource = result.subject.partition(": ")[2]
-                unbounded[resource] = result.seen
-
-        indexes = applied.inventory.indexes
-        pods = {str(workload): workload.pod for workload in indexes.workloads[namespace]}
-        yield Finding.that(
-            not unbounded,
-            ObjectRef("ResourceQuota", written[0].name, namespace),
-            _describe_unbounded(unbounded),
-            remedy=QuotaRemedies(pods, indexes.limits[namespace]).add_quota(*unbounded),
-            field="spec.hard",
-            code="unbounded-resources",
-        )
-
-
-def _is_for_system_pods(priority_classes: Collection[str] | None) -> bool:
-    if not priority_classes:
-        return False
-    return all(name.startswith("system-") for name in priority_classes)
-
-
-def _counts_only_other_groups(resources: Collection[str]) -> bool:
-    """Whether a quota limits only numbers of objects outside the core group, such as ``count/caches.example.com``."""
-    if not resources:
-        return False
-    return all(name.startswith("count/") and "." in name for name in resources)
-
-
-def _describe_unbounded(reasons: dict[str, str]) -> str:
-    """Lists the resources that are not limited, with those that have the same reason together."""
-    if not reasons:
-        return "all are limited"
-
-    by_reason = grouped((reason, resource) for resource, reason in reasons.items())
-    return "; ".join(f"{', '.join(names)}: {reason}" for reason, names in by_reason.items())

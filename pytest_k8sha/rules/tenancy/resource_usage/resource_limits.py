@@ -1,13 +1,12 @@
-"""Reads the quotas and LimitRanges of a namespace, and finds the resources without a quota."""
+"""Reads the quotas and LimitRanges of a namespace."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from fractions import Fraction
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.core.kubernetes.quota_scopes import (
@@ -17,24 +16,9 @@ from pytest_k8sha.core.kubernetes.quota_scopes import (
     scopes_of,
     uncounted,
 )
-from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.tenancy.resource_usage.quota_remedies import QuotaRemedies
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-
-BOUNDED = (
-    "pods",
-    "requests.cpu",
-    "requests.memory",
-    "limits.cpu",
-    "limits.memory",
-    "persistentvolumeclaims",
-    "requests.storage",
-    "services.loadbalancers",
-    "services.nodeports",
-)
-"""The shared resources that one tenant can exhaust: node capacity, volumes, addresses and ports."""
 SMALL = {"cpu": Fraction(1, 100), "memory": Fraction(16 * 2**20)}
 """The request of a container whose size does not matter: 10m and 16Mi, or the minimum of the LimitRange."""
 
@@ -89,38 +73,6 @@ def quota_of(item: Mapping[str, Any]) -> Quota:
             classes |= scope.values
 
     return Quota(name_of(item), hard, used, bool(scopes), frozenset(classes), scopes)
-
-
-def bounded(
-    namespace: str, quotas: Sequence[Quota], remedies: QuotaRemedies | None = None
-) -> Iterator[Finding]:
-    """Checks that each exhaustible resource has a quota, or several that together count every pod."""
-    for resource in BOUNDED:
-        # The API server accepts any name after count/, but only counts object kinds.
-        names = {resource} if "." in resource else {resource, f"count/{resource}"}
-        bounding = [q for q in quotas if names & q.hard.keys()]
-        uncounted_pods = unbounded(bounding, resource)
-        by = f"by quota {', '.join(q.name for q in bounding)}"
-        if not bounding:
-            observation = "no quota bounds it"
-        elif uncounted_pods:
-            missed = str(uncounted_pods[0])
-            if resource in {"persistentvolumeclaims", "requests.storage"}:
-                missed = "every claim"
-            observation = f"bounded only within a scope, {by}: not for {missed}"
-        else:
-            observation = f"bounded {by}"
-
-        yield Finding.that(
-            bool(bounding) and not uncounted_pods,
-            f"{namespace}: {resource}",
-            observation,
-            about=ObjectRef.for_namespace(namespace),
-            remedy=(remedies or QuotaRemedies()).add_quota(resource),
-            name=f"Namespace {namespace}",
-            code=f"missing-quota:{resource}",
-            field="spec.hard",
-        )
 
 
 def left(quotas: Iterable[Quota], *resources: str) -> Fraction | None:

@@ -15,10 +15,10 @@ from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import LIMITS, UNSPECIFIED, attribute, expect_denied
 from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.permissions.writers import each_namespace
-from pytest_k8sha.rules.tenancy.resource_usage.quota_remedies import CLAIM_SIZES, QuotaRemedies
 from pytest_k8sha.rules.tenancy.resource_usage.resource_limits import Bounds, bounds, left, quotas
 from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.suites.tenancy import controls
+from pytest_k8sha.suites.tenancy.fair_share.quota_remedies import CLAIM_SIZES, QuotaRemedies
 from pytest_k8sha.suites.tenancy.fair_share.sized_pods import COMPUTE, HUGE, STEP, sized
 from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, pod_creation, positive_control
 

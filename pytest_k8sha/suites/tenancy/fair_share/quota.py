@@ -18,18 +18,17 @@ from pytest_k8sha.core.wait import eventually, parallel_map, wait_at_most
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import QUOTA, WEBHOOK, attribute
 from pytest_k8sha.rules.judge import about
-from pytest_k8sha.rules.lint.manifest_rules import tenancy_rules
 from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.discovery.namespace_owners import shared_quota_in
 from pytest_k8sha.rules.tenancy.permissions.access import THREADS, Pair
 from pytest_k8sha.rules.tenancy.permissions.writers import each_namespace
 from pytest_k8sha.rules.tenancy.resource_usage import resource_limits
-from pytest_k8sha.rules.tenancy.resource_usage.quota_remedies import QuotaRemedies
 from pytest_k8sha.rules.tenancy.resource_usage.resource_limits import ALIASES, Quota, left, quotas
 from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.suites.tenancy import controls
-from pytest_k8sha.suites.tenancy.fair_share import sized_pods
+from pytest_k8sha.suites.tenancy.fair_share import quota_coverage, sized_pods
 from pytest_k8sha.suites.tenancy.fair_share.limits import claim
+from pytest_k8sha.suites.tenancy.fair_share.quota_remedies import QuotaRemedies
 from pytest_k8sha.suites.tenancy.fixes import bindings
 from pytest_k8sha.suites.tenancy.fixes.quotas import add_counts, decision
 from pytest_k8sha.suites.tenancy.forbidden_requests import (
@@ -77,7 +76,7 @@ CHECK_LABEL = "k8sha.dev/fill"
     causes=[Cause("no-resource-quota")],
     reads=["storageclasses.storage.k8s.io", "priorityclasses.scheduling.k8s.io"],
     on_copy="configuration",
-    on_manifests=tenancy_rules.quotas,
+    on_manifests=quota_coverage.quotas,
 )
 def judge_bounded(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Each namespace has a quota for every resource that a tenant can use up, or several that
@@ -91,7 +90,7 @@ def judge_bounded(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
     for tenant in tenants:
         for namespace in tenant.namespaces:
             remedies = QuotaRemedies.read(cluster, namespace)
-            results = [*resource_limits.bounded(namespace, quotas(cluster, namespace), remedies)]
+            results = [*quota_coverage.bounded(namespace, quotas(cluster, namespace), remedies)]
             fixes = {}
             remedy = ""
             if not all(result.is_passed for result in results):

@@ -10,12 +10,12 @@ from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.permissions.writers import each_namespace
 from pytest_k8sha.rules.tenancy.resource_usage import resource_limits
-from pytest_k8sha.rules.tenancy.resource_usage.quota_remedies import QuotaRemedies
 from pytest_k8sha.rules.tenancy.resource_usage.resource_limits import Quota, quotas
 from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.fair_share import sized_pods
 from pytest_k8sha.suites.tenancy.fair_share.quota import judge_quota_denial, pod_over_quota
+from pytest_k8sha.suites.tenancy.fair_share.quota_remedies import QuotaRemedies
 from pytest_k8sha.suites.tenancy.forbidden_requests import pod_creation, positive_control
 
 if TYPE_CHECKING:

@@ -13,8 +13,9 @@ from pytest_k8sha.core.kubernetes.autoscalers import scale_target
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
-from pytest_k8sha.rules.tenancy.resource_usage.resource_limits import bounded, quotas
+from pytest_k8sha.rules.tenancy.resource_usage.resource_limits import quotas
 from pytest_k8sha.rules.workloads.fixes.spreading import REPLICAS
+from pytest_k8sha.suites.tenancy.fair_share.quota_coverage import bounded
 from pytest_k8sha.suites.tenancy.fixes import creators
 
 if TYPE_CHECKING:

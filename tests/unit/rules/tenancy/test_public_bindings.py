@@ -16,6 +16,7 @@ from pytest_k8sha.rules.lint.manifest_rules import tenancy_rules
 from pytest_k8sha.rules.lint.manifest_set import ManifestSet
 from pytest_k8sha.rules.lint.sources import objects
 from pytest_k8sha.rules.lint.sources.files import Text
+from pytest_k8sha.suites.tenancy.fair_share import quota_coverage
 from pytest_k8sha.suites.tenancy.rbac import permission_findings, public_bindings
 from tests.unit.uncached import uncached
 
@@ -261,7 +262,7 @@ def test_the_linter_identifies_kinds_by_api_group() -> None:
             )
         )
     )
-    rules = tenancy_rules.unused_policies, tenancy_rules.default_accounts, tenancy_rules.quotas
+    rules = tenancy_rules.unused_policies, tenancy_rules.default_accounts, quota_coverage.quotas
     assert [result for judge in rules for result in judge(applied)] == []
 
 

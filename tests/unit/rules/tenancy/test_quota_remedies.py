@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from pytest_k8sha.rules.tenancy.resource_usage.quota_remedies import QuotaRemedies
+from pytest_k8sha.suites.tenancy.fair_share.quota_remedies import QuotaRemedies
 
 
 def spec(**resources: Any) -> dict[str, Any]:
