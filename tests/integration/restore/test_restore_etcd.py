@@ -390,32 +390,35 @@ def foreign(tmp_path_factory):
 
         other_uid = "11111111-2222-3333-4444-555555555555"
         cluster.capabilities = dataclasses.replace(cluster.capabilities, uid=other_uid)
-        yield SimpleNamespace(cluster=cluster, snapshot=examined, older_namespace=older_namespace)
+        yield SimpleNamespace(
+            cluster=cluster,
+            snapshot=examined,
+            older_namespace=older_namespace,
+            drill_namespace=cluster.create_namespace("drill"),
+        )
 
 
 @pytest.fixture(scope="class")
 def foreign_restore(foreign, tmp_path_factory):
     """Creates a workload that the foreign snapshot lacks, and restores the snapshot with a plan that allows it."""
-    drill_namespace = foreign.cluster.create_namespace("drill")
     newer_namespace = foreign.cluster.create_namespace("newer")
     canary.placed(foreign.cluster, newer_namespace, "web", timeout=60)
 
     plan = EtcdPlan(snapshot=foreign.snapshot.path, foreign=True)
-    result = drill.run(foreign.cluster, plan, drill_namespace, tmp_path_factory.mktemp("drill"))
-    return SimpleNamespace(
-        result=result, drill_namespace=drill_namespace, newer_namespace=newer_namespace
+    result = drill.run(
+        foreign.cluster, plan, foreign.drill_namespace, tmp_path_factory.mktemp("drill")
     )
+    return SimpleNamespace(result=result, newer_namespace=newer_namespace)
 
 
 class TestForeignSnapshot:
     def test_it_is_refused_by_default_before_etcd_is_stopped(self, foreign, tmp_path):
-        namespace = foreign.cluster.create_namespace("refused")
         plan = EtcdPlan(snapshot=foreign.snapshot.path)
 
         with pytest.raises(
             Inconclusive, match="from another cluster, so this cluster was not changed"
         ):
-            drill.run(foreign.cluster, plan, namespace, tmp_path)
+            drill.run(foreign.cluster, plan, foreign.drill_namespace, tmp_path)
 
         assert foreign.cluster.faults.running("etcd") == (0,)
 
@@ -430,7 +433,7 @@ class TestForeignSnapshot:
 
         assert deployments.find("web", foreign.older_namespace)
         assert deployments.find("web", foreign_restore.newer_namespace) is None
-        assert namespaces.find(foreign_restore.drill_namespace) is None
+        assert namespaces.find(foreign.drill_namespace) is None
 
     def test_the_loss_of_a_newer_workload_is_not_a_failure(self, foreign_restore):
         result = foreign_restore.result
