@@ -58,6 +58,7 @@ def test_nothing_heavy_is_imported(tmp_path: Path, args: tuple[str, ...]) -> Non
             ".plugin.parallel.xdist",
             ".plugin.parallel.xdist_files",
             "._compat.attributes",
+            "._compat.fields",
             "._compat.members",
             "._compat.names",
             "._compat.parameters",
