@@ -27,12 +27,14 @@ GOOD = {
 def set_up(cluster: Cluster, change: dict[str, Any]) -> None:
     """Changes the name server, and waits until all of its pods are those of the change."""
     deployments = cluster.resource("apps/v1", "Deployment")
-    deployments.patch("coredns", {"spec": mutants.merge(GOOD, change)["spec"]}, cluster_dns.SPACE)
+    deployments.patch(
+        "coredns", {"spec": mutants.merge(GOOD, change)["spec"]}, cluster_dns.NAMESPACE
+    )
 
     def over() -> bool:
-        obj = deployments.get("coredns", cluster_dns.SPACE)
+        obj = deployments.get("coredns", cluster_dns.NAMESPACE)
         status, wanted = obj.get("status") or {}, int(obj["spec"]["replicas"])
-        pods = cluster.resource("v1", "Pod").list(cluster_dns.SPACE, labels=cluster_dns.LABEL)
+        pods = cluster.resource("v1", "Pod").list(cluster_dns.NAMESPACE, labels=cluster_dns.LABEL)
         return (
             status.get("observedGeneration") == obj["metadata"]["generation"]
             and status.get("updatedReplicas")

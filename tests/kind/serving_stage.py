@@ -371,13 +371,13 @@ def _of(check: str) -> list[Mutant]:
 
 
 TRIALS: dict[str, Trial] = {
-    "AVL-SRV-006": _pods("AVL-SRV-006", sessions.keep, "sessions", "sessions"),
+    "AVL-SRV-006": _pods("AVL-SRV-006", sessions.delete_session_pods, "sessions", "sessions"),
     "AVL-VOL-002": _pods(
         "AVL-VOL-002", data_persistence.check_data_after_restart, "delete", "stateful-set"
     ),
     "AVL-ING-001": _pods("AVL-ING-001", ingress_controllers.lose_replica, "ingress", "ingress"),
     "AVL-WBH-002": _webhooks,
-    "AVL-SLO-002": _pods("AVL-SLO-002", baseline.ask, "calm"),
+    "AVL-SLO-002": _pods("AVL-SLO-002", baseline.probe_services, "calm"),
     "AVL-SRV-001": _pods("AVL-SRV-001", rolling_update.update, "update"),
     "AVL-IMG-002": _pods("AVL-IMG-002", rolling_update.roll_out_unpullable_image, "image"),
     "AVL-SRV-003": _pods("AVL-SRV-003", pod_loss.remove, "delete"),

@@ -21,8 +21,8 @@ from pytest_k8sha.disaster_recovery.backup import helper_pod
 from pytest_k8sha.disaster_recovery.backup.plan import VolumePlan
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.suites.restore import volumes as restore_volumes
 from pytest_k8sha.systems.csi_snapshots import SYSTEM as CSI_SNAPSHOTS_SYSTEM
+from pytest_k8sha.systems.csi_snapshots import snapshots as csi_snapshots
 from tests.integration.helpers import statuses
 from tests.integration.helpers.statuses import defined
 
@@ -33,7 +33,7 @@ THERE = {
     "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}},
 }
 LEFT = {
-    "apiVersion": restore_volumes.API,
+    "apiVersion": csi_snapshots.API,
     "kind": "VolumeSnapshot",
     "metadata": {"name": "maps-last", "namespace": "archive"},
     "spec": {"volumeSnapshotClassName": "nightly", "source": {"persistentVolumeClaimName": "maps"}},
@@ -65,7 +65,7 @@ def kept(cluster: Cluster, mutant: Mutant) -> AbstractContextManager[None]:
 
 def judged(cluster: Cluster) -> Judge:
     judge = Judge()
-    restore_volumes.snapshots(judge, cluster, [PLAN], clock.epoch())
+    csi_snapshots.snapshots(judge, cluster, [PLAN], clock.epoch())
     return judge
 
 
@@ -78,7 +78,7 @@ def test_good_snapshots_pass(cluster: Cluster) -> None:
         assert judge.conclude()[0] is Verdict.PASSED, judge.findings
         for rpo, verdict in ((None, Verdict.PASSED), (0.0, Verdict.FAILED)):
             judge = Judge()
-            restore_volumes.snapshots(judge, cluster, [], clock.epoch() + 60, rpo)
+            csi_snapshots.snapshots(judge, cluster, [], clock.epoch() + 60, rpo)
             assert [(f.subject, f.verdict) for f in judge.findings] == [
                 ("claim archive/books", verdict),
                 ("claim archive/maps", Verdict.NOT_EVALUATED),
@@ -120,7 +120,7 @@ def test_a_trial_leaves_no_disk_and_no_snapshot(cluster: Cluster) -> None:
         cluster.resource("v1", kind) for kind in ("PersistentVolumeClaim", "PersistentVolume")
     )
     snapshots, contents = (
-        cluster.resource(restore_volumes.API, f"VolumeSnapshot{kind}") for kind in ("", "Content")
+        cluster.resource(csi_snapshots.API, f"VolumeSnapshot{kind}") for kind in ("", "Content")
     )
     space = cluster.create_namespace("trials")
     made: list[str] = []
@@ -168,4 +168,4 @@ def test_a_trial_leaves_no_disk_and_no_snapshot(cluster: Cluster) -> None:
 def test_nothing_to_look_at_is_no_pass(cluster: Cluster, tmp_path: Path) -> None:
     """Neither a snapshot nor a claim that the plan names."""
     with pytest.raises(NotEvaluated, match="no claim was ever snapshotted"):
-        restore_volumes.snapshots(Judge(), cluster, [], clock.epoch())
+        csi_snapshots.snapshots(Judge(), cluster, [], clock.epoch())

@@ -151,7 +151,7 @@ def test_binding_spread(plane: ControlPlane, random: Random) -> None:
     results = spread.spread_constraints(Inventory(cases, nodes=nodes))
     # The first rollout has no old pods that a constraint could count.
     colocated = [
-        r.ok is False and r.code != "spread-counts-old-pods:zone"
+        r.is_failed and r.code != "spread-counts-old-pods:zone"
         for r in results
         if r.subject.endswith("zones")
     ]
