@@ -17,7 +17,8 @@ _CLASS_ANNOTATION = "volume.beta.kubernetes.io/storage-class"
 def storage_class_of(obj: Object) -> str:
     """Returns the class of a claim or a volume; empty if it has none. A deprecated annotation overrides the field."""
     field: str = value_at(obj, "spec.storageClassName") or ""
-    return annotations_of(obj).get(_CLASS_ANNOTATION, field)
+    name = annotations_of(obj).get(_CLASS_ANNOTATION, field)
+    return str(name or "")  # in a file, an annotation can have any type
 
 
 def claim_of(volume: Object) -> str:

@@ -42,3 +42,11 @@ def test_a_volume_gets_the_class_in_the_annotation_of_its_claim() -> None:
     claim = {"metadata": metadata, "spec": {"resources": {"requests": {"storage": "1Gi"}}}}
 
     assert storage_class_of(provisioned_volume(claim)) == "fast"
+
+
+@pytest.mark.parametrize("value", [None, 1, ["fast"], {"name": "fast"}])
+def test_the_class_of_an_unvalidated_claim_is_a_string(value: object) -> None:
+    """A restore looks the class up before an API server has seen the claim."""
+    claim = {"metadata": {"annotations": {"volume.beta.kubernetes.io/storage-class": value}}}
+
+    assert isinstance(storage_class_of(claim), str)
