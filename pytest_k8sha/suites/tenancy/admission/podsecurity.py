@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core.errors import NotEvaluated, RequestError
 from pytest_k8sha.core.kubernetes.objects import name_of
-from pytest_k8sha.core.kubernetes.versions import minor_of
+from pytest_k8sha.core.kubernetes.versions import server_minor
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import ADMISSION, POD_SECURITY, attribute
 from pytest_k8sha.rules.tenancy import pod_variants
@@ -105,7 +105,7 @@ def judge_fields(
     Security may exempt a user, so the first persona that may create pods sends all violations, and
     each other one sends the most severe.
     """
-    minor = minor_of(cluster.capabilities.version) or 0
+    minor = server_minor(cluster.capabilities.version)
     for tenant in each_namespace(tenants):
         variants = list(pod_violations.variants(tenant, breaches, container_kinds, minor))
         worst = [variant for variant in variants if variant.breach.name in MOST_SEVERE]

@@ -152,6 +152,11 @@ def _judge_mode(
     )
 
     version = labels.get(f"{PREFIX}{mode}-version", "latest")
+    if version != "latest" and not minor:
+        reason = f"it is {version}, and the Kubernetes version of the cluster is not known"
+        judge.inconclusive(f"{namespace}: {PREFIX}{mode}-version", reason)
+        return
+
     behind = _releases_behind(labels, mode, minor)
     judge.that(
         behind < MAX_VERSION_LAG,

@@ -10,7 +10,7 @@ import pytest
 
 from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.errors import ApiError, Inconclusive
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy import pod_variants
@@ -20,6 +20,7 @@ from pytest_k8sha.suites.tenancy.admission import (
     exemptions,
     pod_violations,
     podsecurity,
+    podsecurity_labels,
 )
 from pytest_k8sha.suites.tenancy.fair_share import limits, quota, quota_priorities
 from pytest_k8sha.suites.tenancy.takeover import ingresses, services, storage
@@ -405,3 +406,24 @@ def test_each_selector_requirement_of_a_policy_and_its_binding_gives_an_exemptio
 
     assert exempting.objects == [{"skip": "yes"}, {"team": None}]
     assert exempting.namespaces == [{"skip": "yes"}, {"tenant": None}, {"team": None}]
+
+
+def test_an_unknown_server_version_exempts_no_field():
+    cluster = SimpleNamespace(capabilities=SimpleNamespace(version="v1.36.3.1"))
+
+    with pytest.raises(Inconclusive):
+        podsecurity.judge_fields(Judge(), cluster, [], [], [])
+
+
+def test_an_unknown_server_version_exempts_no_pinned_label():
+    judge = Judge()
+    key = "pod-security.kubernetes.io/enforce"
+    labels = {key: "restricted", f"{key}-version": "v1.23"}
+
+    podsecurity_labels._judge_mode(
+        judge, "shop", labels, "enforce", "restricted", minor=0, fix=None, remedy="", agent=""
+    )
+
+    level, version = judge.findings
+    assert level.is_passed
+    assert version.is_inconclusive
