@@ -131,7 +131,10 @@ def _of_container(
         is_permanent = reason in PERMANENT_IMAGE_ERRORS or _REFUSED.search(message)
         timeout = 0.0 if is_permanent else SOON
         image = str(spec.get("image", ""))
-        remedy = _image_remedy(spec)
+        if reason == "SignatureValidationFailed":
+            remedy = f"sign {image} with a key that the signature policy of the node accepts"
+        else:
+            remedy = _image_remedy(spec)
         return Failure(subject, reason, message, remedy, timeout, container=name, image=image)
 
     if reason in {"CrashLoopBackOff", "RunContainerError", "CreateContainerError"}:
@@ -301,6 +304,8 @@ def _unschedulable(
 def _frees_quota(owner: Object) -> bool:
     """Whether a Deployment's update may delete old pods first. The ReplicaSet then retries with a growing backoff, and
     reports the exceeded quota until it succeeds."""
+    if owner["kind"] != "Deployment":  # its ReplicaSets have the annotation too
+        return False
     if annotations_of(owner).get("deployment.kubernetes.io/revision", "1") == "1":
         return False
     spec = owner.get("spec") or {}

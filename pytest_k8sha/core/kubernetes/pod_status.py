@@ -14,7 +14,13 @@ from pytest_k8sha.core.kubernetes.containers import native_sidecars
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
 
 PULL_ERRORS = frozenset(
-    {"ErrImagePull", "ImagePullBackOff", "RegistryUnavailable", "ImageInspectError"}
+    {
+        "ErrImagePull",
+        "ImagePullBackOff",
+        "RegistryUnavailable",
+        "ImageInspectError",
+        "SignatureValidationFailed",
+    }
 )
 """The reasons of a container that waits for an image which a later attempt may get."""
 
@@ -23,7 +29,11 @@ PERMANENT_IMAGE_ERRORS = frozenset({"ErrImageNeverPull", "InvalidImageName"})
 
 IMAGE_ERRORS = PULL_ERRORS | PERMANENT_IMAGE_ERRORS
 
-CANNOT_START = IMAGE_ERRORS | {"CreateContainerConfigError", "CreateContainerError"}
+CANNOT_START = IMAGE_ERRORS | {
+    "CreateContainerConfigError",
+    "CreateContainerError",
+    "PreCreateHookError",
+}
 """The reasons of a waiting container that the kubelet cannot create."""
 
 

@@ -9,13 +9,20 @@ import pytest
 from pytest_k8sha.clusters.verbs import failures
 from pytest_k8sha.faults.service_tests import applied_workloads
 from pytest_k8sha.rules.lint.for_systems import network_addons
+from pytest_k8sha.rules.workloads.health import pods as pod_health
+from pytest_k8sha.rules.workloads.health.state import ClusterState
 from pytest_k8sha.rules.workloads.pod_specs import images
 from tests.unit.workload_sample import inventory, pods, workload
 
 
 @pytest.mark.parametrize(
     ("reason", "fails"),
-    [("RegistryUnavailable", True), ("InvalidImageName", True), ("ContainerCreating", False)],
+    [
+        ("RegistryUnavailable", True),
+        ("InvalidImageName", True),
+        ("SignatureValidationFailed", True),
+        ("ContainerCreating", False),
+    ],
 )
 def test_a_pod_that_cannot_get_its_image_fails(reason, fails):
     web = workload(replicas=1)
@@ -52,3 +59,20 @@ def test_a_test_does_not_wait_for_the_update_of_an_on_delete_daemon_set():
     has_started, _ = applied_workloads._has_started(agent)
 
     assert has_started
+
+
+@pytest.mark.parametrize("reason", ["SignatureValidationFailed", "PreCreateHookError"])
+def test_a_container_that_the_kubelet_cannot_create_is_unhealthy(reason):
+    [pod] = pods(workload(replicas=1), "node-1", ready=False)
+    pod["status"]["containerStatuses"] = [{"name": "web", "state": {"waiting": {"reason": reason}}}]
+
+    symptoms = pod_health.symptoms(ClusterState(now=0, objects={("", "Pod"): [pod]}))
+
+    assert [symptom.code for symptom in symptoms] == ["cannot-start"]
+
+
+def test_a_replica_set_frees_no_quota():
+    web = workload(kind="ReplicaSet", replicas=4).obj
+    web["metadata"]["annotations"] = {"deployment.kubernetes.io/revision": "2"}
+
+    assert not failures._frees_quota(web)
