@@ -1243,6 +1243,7 @@ NAMES = {
         "requested": "_compat.functions:requested",
         "is_strange": "counts_unknown_kind",
     },
+    "whatif.capacity": {"Amounts": "MilliAmounts"},
     "whatif.change.effects": {
         name: f"_compat.results:{name}" for name in ("Effect", "skipped", "unknown")
     },

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.whatif.rescheduling import Rescheduling
 
-Amounts = Counter[str]
+MilliAmounts = Counter[str]
 """Resources in thousandths."""
 
 _MAX_ROUNDS = 30
@@ -163,7 +163,7 @@ class Capacity:
                 competitors[replica.workload] = equals
         return competitors
 
-    def _arrivals(self) -> tuple[dict[str, list[Replica]], dict[str, Amounts]]:
+    def _arrivals(self) -> tuple[dict[str, list[Replica]], dict[str, MilliAmounts]]:
         """Returns the new pods of each node that got some, and the room that the node has without them."""
         placement = self._state.placement
         arrivals = defaultdict(list)
@@ -223,7 +223,7 @@ class Capacity:
         return set(map(self._source.zone_of, self._unavailable)) - remaining
 
     @cached_property
-    def _templates(self) -> list[tuple[Object, Amounts]]:
+    def _templates(self) -> list[tuple[Object, MilliAmounts]]:
         """One new node of each type, without the room for its DaemonSets. A lost zone or pool cannot grow."""
         excluded = set() if self._outcome.scenario.by_node_name else self._unavailable
         by_shape = {}
@@ -241,7 +241,7 @@ class Capacity:
         return templates
 
     def _plan(
-        self, replicas: list[Replica], templates: list[tuple[Object, Amounts]], turn: int
+        self, replicas: list[Replica], templates: list[tuple[Object, MilliAmounts]], turn: int
     ) -> tuple[list[Object], list[Replica]]:
         """Packs pods onto new nodes: first fit, largest pod first.
 
@@ -252,7 +252,7 @@ class Capacity:
             requests = self._requests(replica)
             return -requests["cpu"], -requests["memory"]
 
-        nodes: list[tuple[Object, Amounts]] = []
+        nodes: list[tuple[Object, MilliAmounts]] = []
         planned = []
         for replica in sorted(replicas, key=largest_first):
             choice = next(self._suitable(replica, nodes), None)
@@ -270,8 +270,8 @@ class Capacity:
         return [node for node, _ in nodes], planned
 
     def _suitable(
-        self, replica: Replica, nodes: list[tuple[Object, Amounts]]
-    ) -> Iterator[tuple[Object, Amounts]]:
+        self, replica: Replica, nodes: list[tuple[Object, MilliAmounts]]
+    ) -> Iterator[tuple[Object, MilliAmounts]]:
         """Yields those of the nodes, with their free resources, that accept a pod and have room for it."""
         requests = self._requests(replica)
         constraints = self._source.constraints(replica)
@@ -280,8 +280,8 @@ class Capacity:
                 yield node, free
 
     def _new_node(
-        self, templates: list[tuple[Object, Amounts]], turn: int
-    ) -> tuple[Object, Amounts]:
+        self, templates: list[tuple[Object, MilliAmounts]], turn: int
+    ) -> tuple[Object, MilliAmounts]:
         """Returns a node of the largest type of one zone. The zones take turns."""
         largest = {}
         for template, free in sorted(templates, key=lambda pair: pair[1]["cpu"]):
@@ -321,7 +321,7 @@ class Capacity:
                 return f"{name} may add nodes"
         return ""
 
-    def _free(self, node: str, replicas: Iterable[Replica]) -> Amounts:
+    def _free(self, node: str, replicas: Iterable[Replica]) -> MilliAmounts:
         """Returns the resources that a node has left with these pods on it."""
         allocatable = value_at(self._source.nodes[node], "status.allocatable") or {}
         free = Counter(
@@ -332,14 +332,14 @@ class Capacity:
         return free
 
 
-def _requests(replica: Replica) -> Amounts:
+def _requests(replica: Replica) -> MilliAmounts:
     requests = pod_resources.requests(replica.pod["spec"])
     return Counter(
         {"pods": 1000} | {name: int(amount * 1000) for name, amount in requests.items() if amount}
     )
 
 
-def _fits(requests: Amounts, free: Amounts) -> bool:
+def _fits(requests: MilliAmounts, free: MilliAmounts) -> bool:
     return all(amount <= free[name] for name, amount in requests.items())
 
 

@@ -46,6 +46,10 @@ class ImageName(NamedTuple):
         """Whether the image has no digest, and either the tag ``latest`` or none."""
         return self.reference == "latest"
 
+    def mentions(self, program: str) -> bool:
+        """Whether the base name or the tag contains a program's name, as in ``mirror:haproxy-3.0``."""
+        return program in self.base_name or program in self.tag
+
     @property
     def _written_registry(self) -> str:
         first, slash, _ = self.repository.partition("/")

@@ -1,5 +1,8 @@
 """The owners of an object, and the workload of a pod.
 
+To find what a pod belongs to, call `workload_reference` if you have the ReplicaSets, `workload_of` if you have only
+the pod, and `controller_or_self` if each ReplicaSet of a Deployment counts separately.
+
 Sources: `GetControllerOf` in k8s.io/apimachinery/pkg/apis/meta/v1, and `daemonSetFilter` and
 `mirrorPodFilter` in k8s.io/kubectl/pkg/drain.
 """
@@ -7,12 +10,19 @@ Sources: `GetControllerOf` in k8s.io/apimachinery/pkg/apis/meta/v1, and `daemonS
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
 from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, name_of
 
 TEMPLATE_HASH = "pod-template-hash"
 """The label that distinguishes the ReplicaSets of a Deployment. Its value ends each one's name."""
+
+
+class KindAndName(NamedTuple):
+    """An object in the namespace of a pod."""
+
+    kind: str
+    name: str
 
 
 def owner_references(obj: Mapping[str, Any]) -> list[dict[str, Any]]:
@@ -38,6 +48,42 @@ def is_owned_by(obj: Mapping[str, Any], uid: str) -> bool:
     return any(owner.get("uid") == uid for owner in owner_references(obj))
 
 
+def controller_or_self(pod: Mapping[str, Any]) -> KindAndName:
+    """Returns a pod's direct controller, such as its ReplicaSet, or else the pod itself."""
+    return _owner_or_self(controller(pod), pod)
+
+
+def workload_of(pod: Mapping[str, Any]) -> KindAndName:
+    """Returns a pod's Deployment (see `deployment_of`), or else its owner, or else the pod itself."""
+    deployment = deployment_of(pod)
+    if deployment:
+        return KindAndName("Deployment", deployment)
+    return _owner_or_self(owner_of(pod), pod)
+
+
+def _owner_or_self(owner: Mapping[str, Any], pod: Mapping[str, Any]) -> KindAndName:
+    return KindAndName(owner.get("kind", "Pod"), str(owner.get("name") or name_of(pod)))
+
+
+def workload_reference(
+    pod: Mapping[str, Any],
+    replica_sets: Mapping[Any, Mapping[str, Any]],
+    *,
+    any_owner: bool = False,
+) -> Mapping[str, Any]:
+    """Returns the reference to the controller of a pod's ReplicaSet, or else to the pod's owner; empty if it has none.
+
+    ``replica_sets`` are by UID. With ``any_owner``, the owner of the ReplicaSet need not be marked as its controller.
+    """
+    owner = owner_of(pod)
+    replica_set = replica_sets.get(owner.get("uid"))
+    if not owner or replica_set is None:
+        return owner
+
+    workload = owner_of(replica_set) if any_owner else controller(replica_set)
+    return workload or owner
+
+
 def deployment_of(pod: Mapping[str, Any]) -> str:
     """Returns the name of a pod's Deployment, derived from that of its ReplicaSet; empty if it has none."""
     owner = owner_of(pod)
@@ -50,8 +96,7 @@ def deployment_of(pod: Mapping[str, Any]) -> str:
 
 def controller_name(pod: Mapping[str, Any]) -> str:
     """Returns the name of a pod's workload: its Deployment, or else its controller, or else the pod itself."""
-    name = str(controller(pod).get("name") or name_of(pod))
-    return without_template_hash(name, pod)
+    return without_template_hash(controller_or_self(pod).name, pod)
 
 
 def without_template_hash(

@@ -16,7 +16,7 @@ from pytest_k8sha.core.errors import EnvironmentFailure, Inconclusive, K8shaErro
 from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.flags import command_line
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
-from pytest_k8sha.core.kubernetes.owners import controller
+from pytest_k8sha.core.kubernetes.owners import controller, controller_or_self, owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import parallel_map, wait_at_most
@@ -47,10 +47,8 @@ _BUILT_IN_OWNERS = frozenset({"StatefulSet", "ReplicaSet", "Deployment", "Daemon
 
 def group_of(pod: Object) -> str:
     """Returns ``KIND/NAME`` of the pod's controller, or of the pod itself if it has none."""
-    owner = controller(pod)
-    if owner:
-        return f"{owner['kind']}/{owner['name']}"
-    return f"Pod/{pod['metadata']['name']}"
+    kind, name = controller_or_self(pod)
+    return f"{kind}/{name}"
 
 
 @dataclass
@@ -211,8 +209,7 @@ class PodDatabase:
             workload = self.cluster.resource("apps/v1", owner["kind"]).find(
                 owner["name"], self.namespace
             )
-            owners = workload["metadata"].get("ownerReferences") if workload else None
-            owner = owners[0] if owners else {}
+            owner = owner_of(workload) if workload else {}
         return bool(owner)
 
     def managers(self) -> list[str]:

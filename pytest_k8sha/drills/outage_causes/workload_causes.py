@@ -19,7 +19,7 @@ from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
 from pytest_k8sha.core.kubernetes.disruption_budgets import budget_selects
 from pytest_k8sha.core.kubernetes.node_status import is_cordoned
 from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, labels_of, name_of
-from pytest_k8sha.core.kubernetes.owners import controller, is_daemon_set_pod
+from pytest_k8sha.core.kubernetes.owners import controller, controller_or_self, is_daemon_set_pod
 from pytest_k8sha.core.kubernetes.pod_status import (
     IMAGE_ERRORS,
     is_serving,
@@ -124,8 +124,8 @@ def _owner(pod: Object, namespace: Namespace) -> str:
         if _selects(workload, pod):
             return f"{workload['kind']} {namespace.name}/{name_of(workload)}"
 
-    owner = controller(pod) or {"kind": "Pod", "name": name_of(pod)}
-    return f"{owner['kind']} {namespace.name}/{owner['name']}"
+    kind, name = controller_or_self(pod)
+    return f"{kind} {namespace.name}/{name}"
 
 
 def _without_output(pod: Object) -> Object:

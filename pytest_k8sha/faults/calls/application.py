@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.kubernetes.endpoints import service_name_of
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of
-from pytest_k8sha.core.kubernetes.owners import deployment_of, owner_of
+from pytest_k8sha.core.kubernetes.owners import workload_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -122,7 +122,7 @@ class Application:
         if not target:
             return set()
 
-        keys = {_workload_of(pod) for pod in target.pods}
+        keys = {_workload_key(pod) for pod in target.pods}
         return {self.name_of(c) for c in self.workloads if (c.kind, c.namespace, c.name) in keys}
 
     def addresses(self, name: str, pod: Object) -> list[Address]:
@@ -256,17 +256,10 @@ def _split(name: str) -> tuple[str, int]:
     return host.strip("[]").removesuffix(".cluster.local").removesuffix(".svc"), int(port)
 
 
-def _workload_of(pod: Object) -> tuple[str, str, str]:
-    """Returns the kind, namespace and name of a pod's workload. A Deployment is derived from its ReplicaSet's name."""
-    owner = owner_of(pod)
-    namespace = pod["metadata"]["namespace"]
-    deployment = deployment_of(pod)
-    if deployment:
-        return "Deployment", namespace, deployment
-    if owner:
-        return (owner["kind"], namespace, owner["name"])
-
-    return ("Pod", namespace, name_of(pod))
+def _workload_key(pod: Object) -> tuple[str, str, str]:
+    """Returns the kind, namespace and name of a pod's workload."""
+    kind, name = workload_of(pod)
+    return kind, pod["metadata"]["namespace"], name
 
 
 def _service(
@@ -321,7 +314,7 @@ def _target_ports(item: Object, service_ports: dict[str, int]) -> dict[int, int]
 def _workloads(pods: Iterable[Object]) -> list[Component]:
     workloads: dict[tuple[str, str, str], Component] = {}
     for pod in pods:
-        key = _workload_of(pod)
+        key = _workload_key(pod)
         workload = workloads.setdefault(key, Component(*key))
         workload.pods.append(pod)
         # A pod in the host's network shares its address with the node.

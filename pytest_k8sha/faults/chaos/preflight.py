@@ -21,7 +21,11 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.disruption_budgets import desired_healthy
 from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, labels_of, value_at
-from pytest_k8sha.core.kubernetes.owners import controller, without_template_hash
+from pytest_k8sha.core.kubernetes.owners import (
+    controller,
+    controller_or_self,
+    without_template_hash,
+)
 from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
 from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.registry import ExtensionPoint
@@ -315,8 +319,10 @@ def owner_of(pod: Object) -> str:
 def workload_key(pod: Object) -> str:
     """Returns a key that a pod shares with its replacements: its controller, or the pod itself if it has none. All
     ReplicaSets of a Deployment share a key, so that a rollout does not count as a loss."""
-    owner = without_template_hash(owner_of(pod), pod, TEMPLATE_HASH_LABELS)
-    return owner or f"Pod {pod['metadata'].get('namespace', '')}/{pod['metadata']['name']}"
+    kind, name = controller_or_self(pod)
+    if controller(pod):
+        name = without_template_hash(name, pod, TEMPLATE_HASH_LABELS)
+    return f"{kind} {pod['metadata'].get('namespace', '')}/{name}"
 
 
 def serving(pods: Iterable[Object]) -> Counter[str]:

@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from itertools import pairwise
 from typing import Any
 
 from pytest_k8sha.core import commands
+from pytest_k8sha.core.kubernetes.flags import flag_values
 from pytest_k8sha.reports.fault_table.evidence import Ref, capabilities
 
 CHECKS = {
@@ -55,14 +55,12 @@ def cluster_option(facts: Mapping[str, Any], argv: Sequence[str]) -> tuple[str, 
     """Returns the options of `k8sha run` that select a recorded cluster, and allow faults on it."""
     name = str(facts.get("name"))
     specified = next(
-        (text for text in _values(argv, "--k8sha-cluster") if text.startswith(f"{name}=")), ""
+        (text for text in flag_values(argv, "--k8sha-cluster") if text.startswith(f"{name}=")), ""
     )
     if facts.get("made"):
         # A fleet.json is the temporary file that k8sha wrote for one process.
-        fleet = next(
-            (path for path in _values(argv, "--k8sha-fleet") if not path.endswith("/fleet.json")),
-            "",
-        )
+        fleets = flag_values(argv, "--k8sha-fleet")
+        fleet = next((path for path in fleets if not path.endswith("/fleet.json")), "")
         if fleet and not specified:
             return (f"--fleet={fleet}",)
         return "--cluster", specified or f"{name}={facts.get('provider')}"
@@ -70,12 +68,6 @@ def cluster_option(facts: Mapping[str, Any], argv: Sequence[str]) -> tuple[str, 
     # Without a recorded context, the current one is used. The uid refuses any other cluster.
     specified = re.sub(r",(?:ceiling|uid)=[^,]*", "", specified or f"{name}=context")
     return "--cluster", f"{specified},ceiling=disrupt,uid={facts.get('uid')}"
-
-
-def _values(argv: Sequence[str], option: str) -> list[str]:
-    """Returns the values of an option, whether written as ``--option=value`` or as two arguments."""
-    joined = [text.removeprefix(f"{option}=") for text in argv if text.startswith(f"{option}=")]
-    return joined + [value for name, value in pairwise(argv) if name == option]
 
 
 def command(

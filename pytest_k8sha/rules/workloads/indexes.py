@@ -13,7 +13,7 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.autoscalers import scale_target
 from pytest_k8sha.core.kubernetes.label_index import LabelIndex, SelectorIndex
 from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, labels_of
-from pytest_k8sha.core.kubernetes.owners import controller, owner_of
+from pytest_k8sha.core.kubernetes.owners import workload_reference
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.workload import Workload
@@ -185,14 +185,12 @@ class Indexes:
         The pods of a ReplicaSet that has a controller, such as a Deployment, are under that
         controller's uid.
         """
-        replica_set_owners = {
-            r["metadata"].get("uid"): controller(r).get("uid") for r in self._inventory.replica_sets
-        }
+        replica_sets = {obj["metadata"].get("uid"): obj for obj in self._inventory.replica_sets}
         groups: defaultdict[Any, list[Object]] = defaultdict(list)
         for pod in self._inventory.pods:
             if not is_being_deleted(pod):
-                uid = owner_of(pod).get("uid")
-                groups[replica_set_owners.get(uid) or uid].append(pod)
+                uid = workload_reference(pod, replica_sets).get("uid")
+                groups[uid].append(pod)
         return groups
 
     @cached_property

@@ -18,7 +18,7 @@ from pytest_k8sha.core.kubernetes.objects import (
     labels_of,
     value_at,
 )
-from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.owners import owner_of, workload_reference
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.rules.workloads import custom_kinds, operators
 from pytest_k8sha.rules.workloads.objects import newest
@@ -128,7 +128,7 @@ def _by_owner(
     def by_uid(group: str, kind: str) -> dict[str, Object]:
         return {obj["metadata"].get("uid"): obj for obj in _listed(inventory, group, kind)}
 
-    replica_set_owners = {r["metadata"].get("uid"): owner_of(r) for r in inventory.replica_sets}
+    replica_sets = {obj["metadata"].get("uid"): obj for obj in inventory.replica_sets}
     groups: dict[tuple[str, str], _Owned] = {}
     for uid, pods in list(inventory.indexes.controlled_pods.items()):
         if uid is None or uid in workload_uids:
@@ -138,8 +138,7 @@ def _by_owner(
             continue
 
         namespace = running[0]["metadata"]["namespace"]
-        reference = owner_of(running[0])
-        reference = replica_set_owners.get(reference["uid"]) or reference
+        reference = workload_reference(running[0], replica_sets, any_owner=True)
         chain = _chain(by_uid, reference, namespace)
         if reference["kind"] in NO_SERVICE or not _runs_pods(reference):
             continue

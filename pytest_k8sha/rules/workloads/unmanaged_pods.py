@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted
-from pytest_k8sha.core.kubernetes.owners import controller, owner_of
+from pytest_k8sha.core.kubernetes.owners import owner_of, workload_reference
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads.scaling import scale_to_zero
@@ -28,10 +28,7 @@ def runs_to_completion(pod: Object) -> bool:
 def by_owner(inventory: Inventory) -> dict[ObjectRef, list[Object]]:
     """The running and pending pods of no workload, by their owner; a pod without one stands for itself."""
     managed = {id(pod) for workload in inventory.workloads for pod in inventory.pods_of(workload)}
-    replica_set_owners = {
-        replica_set["metadata"].get("uid"): controller(replica_set)
-        for replica_set in inventory.replica_sets
-    }
+    replica_sets = {obj["metadata"].get("uid"): obj for obj in inventory.replica_sets}
     pods_by_owner: dict[ObjectRef, list[Object]] = {}
     # Pods may refer to one owner by several API versions. The first one stands for all.
     versions: dict[tuple[str, str, str], str] = {}
@@ -40,8 +37,7 @@ def by_owner(inventory: Inventory) -> dict[ObjectRef, list[Object]]:
             continue
 
         meta = pod["metadata"]
-        owner = owner_of(pod)
-        owner = replica_set_owners.get(owner.get("uid")) or owner
+        owner = workload_reference(pod, replica_sets)
         if is_being_deleted(pod) or is_terminated(pod) or owner.get("kind") in NO_SERVICE:
             continue
 

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.kubernetes import node_affinity
+from pytest_k8sha.core.kubernetes.flags import flag_value
 from pytest_k8sha.extension import (
     FieldPath,
     LintRules,
@@ -75,16 +76,20 @@ def _priorities(config_map: Object, scope: Scope) -> Iterator[Finding]:
         yield IGNORED.failed("settings-not-read", at, message, f"name the key {PRIORITIES_KEY}")
 
     containers = (container for pod in scope.pods for container in pod.containers)
-    commands = [
-        " ".join(c.argv) for c in containers if c.repository.endswith("/cluster-autoscaler")
-    ]
-    if commands and not any(
-        re.search(r"--expander[= ]\S*(?:priority|\$)", command) for command in commands
-    ):
+    commands = [c.argv for c in containers if c.repository.endswith("/cluster-autoscaler")]
+    if commands and not any(map(_may_use_priorities, commands)):
         message = "Cluster Autoscaler runs without the priority expander, so it does not prefer these node groups"
         yield IGNORED.failed(
-            "expander-not-enabled", at, message, "add --expander=priority to its command", "warning"
+            "expander-not-enabled", at, message, "set --expander=priority in its command", "warning"
         )
+
+
+def _may_use_priorities(arguments: list[str]) -> bool:
+    """Whether the last ``--expander`` names the priority expander, or a variable."""
+    # An argument may be a shell script, in which flags are quoted or assigned to variables.
+    words = re.split(r"""[\s"'=(]+""", " ".join(arguments))
+    expanders = flag_value(words, "--expander") or ""
+    return "priority" in expanders or "$" in expanders
 
 
 def _requires_spot(pod_spec: Object) -> bool:

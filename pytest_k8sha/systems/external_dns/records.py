@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from pytest_k8sha.core import durations
 from pytest_k8sha.core.kubernetes.flags import flag_values
+from pytest_k8sha.core.kubernetes.image_names import image_of
 from pytest_k8sha.extension import Container, FieldPath, Object, Scope, value_at
 from pytest_k8sha.systems.external_dns import GROUP
 
@@ -224,6 +225,6 @@ def is_in(name: str, domain: str) -> bool:
 def controllers(scope: Scope) -> list[Controller]:
     """Returns the containers that run external-dns, in workloads that have replicas."""
     containers = (container for pod in scope.pods for container in pod.containers if pod.replicas)
-    candidates = (Controller(c) for c in containers if "external-dns" in c.image.rpartition("/")[2])
+    candidates = (Controller(c) for c in containers if image_of(c.spec).mentions("external-dns"))
     # The sidecar of a provider has a similar image, but no --source.
     return [controller for controller in candidates if controller.values("source")]

@@ -170,16 +170,19 @@ class Command:
         return [a for a in self.argv[1:] if a not in {"]", "]]"}]
 
     def option(self, *names: str) -> str:
-        """Returns the value of an option in any of the forms ``-f x``, ``-fx``, ``--file x`` and ``--file=x``."""
+        """Returns the value of an option in any of the forms ``-f x``, ``-fx``, ``--file x`` and ``--file=x``.
+
+        The last value counts. `flag_value` does not know the form ``-fx``, or the value ``-`` for standard output.
+        """
+        value = ""
         for argument, following in zip(self.argv[1:], [*self.argv[2:], ""], strict=False):
             for name in names:
-                if argument == name:
-                    return following
-
                 prefix = f"{name}=" if name.startswith("--") else name
-                if argument.startswith(prefix):
-                    return argument.removeprefix(prefix).removeprefix("=")
-        return ""
+                if argument == name:
+                    value = following or value
+                elif argument.startswith(prefix):
+                    value = argument.removeprefix(prefix).removeprefix("=")
+        return value
 
     def has_flag(self, letter: str, *names: str) -> bool:
         """Whether it has an option in any of the forms ``-f``, ``-sf`` and ``--fail``."""

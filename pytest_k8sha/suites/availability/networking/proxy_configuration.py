@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import SystemAbsent
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.containers import long_running
+from pytest_k8sha.core.kubernetes.image_names import image_of
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.lint.engine.finding import severity_of, source_of
@@ -105,8 +106,7 @@ def _mounted_config_maps(
 
     for workload in workloads:
         spec = workload["spec"]["template"]["spec"]
-        images = [container.get("image", "").rpartition("/")[2] for container in long_running(spec)]
-        if not any(program in image for image in images):
+        if not any(image_of(container).mentions(program) for container in long_running(spec)):
             continue
 
         for volume in spec.get("volumes") or ():

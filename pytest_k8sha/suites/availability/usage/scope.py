@@ -11,7 +11,7 @@ from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes import quantity
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, name_of
-from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.owners import owner_of, workload_reference
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import (
@@ -103,18 +103,17 @@ class Scope:
         return {obj["metadata"].get("uid"): obj for obj in self.selected("apps", "ReplicaSet")}
 
     def _workload_of(self, pod: Object) -> ObjectRef:
-        owner = _owner(pod)
-        if not owner:
+        if not _owner(pod):
             return ObjectRef.of(pod)
 
-        if owner.get("uid") in self._replica_sets:
-            owner = _owner(self._replica_sets[owner["uid"]]) or owner
+        owner = workload_reference(pod, self._replica_sets, any_owner=True)
         namespace = pod["metadata"]["namespace"]
         return ObjectRef(owner["kind"], owner["name"], namespace, owner["apiVersion"])
 
 
-def _owner(obj: Object) -> Object:
-    owner = owner_of(obj)
+def _owner(pod: Object) -> Object:
+    """Returns the direct owner of a pod. The static pods of a node are not replicas of each other."""
+    owner = owner_of(pod)
     return {} if owner.get("kind") == "Node" else dict(owner)
 
 

@@ -3,9 +3,13 @@
 from types import SimpleNamespace
 from typing import Any
 
+import pytest
+
 from pytest_k8sha.clusters.providers.twin import placeholders
 from pytest_k8sha.clusters.usage import control_plane
+from pytest_k8sha.rules.lint.containers.shell import Command
 from pytest_k8sha.suites.twin.source_admission import SourceAdmission
+from pytest_k8sha.systems.cluster_autoscaler.lint_rules import _may_use_priorities
 from pytest_k8sha.systems.eks.pod_addresses import has_more_addresses
 from pytest_k8sha.systems.polaris.lint_rules import config_path
 from pytest_k8sha.systems.velero.installation import Installation
@@ -35,6 +39,31 @@ def test_polaris_reads_the_last_configuration() -> None:
     container: Any = SimpleNamespace(argv=["--config", "strict.yaml", "-c", "lax.yaml"])
 
     assert config_path(container) == "lax.yaml"
+
+
+@pytest.mark.parametrize(
+    ("options", "expected"),
+    [("-f a --file=b", "b"), ("--file a -fb", "b"), ("-f a -f -", "-"), ("-f a -f", "a"), ("", "")],
+)
+def test_a_command_in_a_script_takes_the_last_value_of_an_option(options, expected):
+    command = SimpleNamespace(argv=["pg_dump", *options.split()])
+
+    assert Command.option(command, "-f", "--file") == expected
+
+
+@pytest.mark.parametrize(
+    ("arguments", "expected"),
+    [
+        (["--expander=priority", "--expander=random"], False),
+        (["--expander=random", "--expander", "priority,least-waste"], True),
+        (["--expander=$(EXPANDER)"], True),
+        (["sh", "-c", 'cluster-autoscaler --expander="priority"'], True),
+        (["sh", "-c", 'FLAGS="--expander=priority"; cluster-autoscaler $FLAGS'], True),
+        ([], False),
+    ],
+)
+def test_cluster_autoscaler_uses_the_last_expander_flag(arguments, expected):
+    assert _may_use_priorities(arguments) is expected
 
 
 def test_etcd_has_the_last_quota_in_its_script() -> None:

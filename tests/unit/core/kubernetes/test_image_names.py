@@ -58,3 +58,11 @@ def test_a_job_with_a_new_tag_and_digest_repeats_the_same_task() -> None:
         series.add(runs._series_of(state, job))
 
     assert len(series) == 1
+
+
+@pytest.mark.parametrize(
+    ("image", "expected"),
+    [("example/haproxy-alpine:3", True), ("mirror:haproxy-3.0", True), ("haproxy/exporter", False)],
+)
+def test_a_program_is_recognized_in_the_base_name_or_the_tag(image, expected):
+    assert split_image(image).mentions("haproxy") is expected
