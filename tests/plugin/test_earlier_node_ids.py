@@ -120,10 +120,13 @@ def test_a_name_is_a_keyword_if_the_argument_is_a_subfolder(inner):
     assert collected(inner, "--pyargs", package, "-k=test_volumes_come_clean") == ["TEN-VOL-001"]
 
 
-def test_a_shell_pattern_for_all_files_selects_the_whole_suite(inner):
+@pytest.mark.parametrize(
+    "others", [[], [SUITES / "tenancy" / "rbac"]], ids=["alone", "with-a-folder"]
+)
+def test_a_shell_pattern_for_all_files_selects_the_whole_suite(inner, others):
     files = SUITES.glob("tenancy/test_*.py")
 
-    items, _ = inner.pytester.inline_genitems(*files)
+    items, _ = inner.pytester.inline_genitems(*files, *others)
 
     collected = {spec.id for item in items if (spec := spec_of(item.function))}
     assert collected >= {check for check, node in EARLIER.items() if node.startswith("tenancy/")}

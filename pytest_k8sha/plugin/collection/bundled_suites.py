@@ -61,16 +61,16 @@ def resolve_shell_pattern(config: pytest.Config) -> None:
 
     whole_suites = set()
     for suite in bundled("suites").iterdir():
-        named = {path for path in files if path.is_relative_to(suite)}
-        if named == set(suite.glob("test_*.py")) and any(suite.glob("*/test_*.py")):
+        has_packages = any(suite.glob("*/test_*.py"))
+        if has_packages and files.issuperset(suite.glob("test_*.py")):
             whole_suites.add(suite)
     if not whole_suites:
         return
 
-    arguments = [
-        str(path.parent) if path.parent in whole_suites else argument
-        for path, argument in zip(paths, config.args, strict=True)
-    ]
+    arguments = []
+    for path, argument in zip(paths, config.args, strict=True):
+        containing = whole_suites.intersection(path.parents)
+        arguments.append(str(containing.pop()) if containing else argument)
     config.args = list(dict.fromkeys(arguments))
 
 
