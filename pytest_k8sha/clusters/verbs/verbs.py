@@ -17,6 +17,7 @@ from pytest_k8sha.clusters.verbs.http_proxy import HttpProxy
 from pytest_k8sha.clusters.verbs.pods import own_pods, pods_of
 from pytest_k8sha.clusters.verbs.port_forward import HOST, PortForward
 from pytest_k8sha.clusters.verbs.ports import endpoint, is_running
+from pytest_k8sha.clusters.verbs.restartable import require_restartable
 from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
 from pytest_k8sha.clusters.verbs.wait_verb import WaitVerb
 from pytest_k8sha.core import clock
@@ -327,16 +328,12 @@ class Verbs(WaitVerb):
 
             cluster.restart("deployment/shop")
 
-        With ``timeout=0`` it does not wait.
+        With ``timeout=0`` it does not wait. Raises `UsageError` if the workload is paused, or if its partition keeps
+        all pods. A smaller partition gives a warning, because the pods below it stay. So does the OnDelete strategy,
+        with which the restart is complete only when something else has deleted the pods.
         """
         target = self._target(reference, namespace)
-        obj = target.get()
-
-        # The API server would accept the patch, and no pod would be replaced.
-        keeps_its_pods = obj["kind"] in {"ReplicaSet", "ReplicationController"}
-        if keeps_its_pods or not value_at(obj, "spec.template"):
-            remedy = "name a Deployment, a StatefulSet or a DaemonSet"
-            raise UsageError("this object cannot be restarted", value=str(target), remedy=remedy)
+        require_restartable(target.get(), str(target))
 
         template = {"metadata": {"annotations": {RESTARTED: clock.wall().isoformat()}}}
         target.resource.patch(target.name, {"spec": {"template": template}}, target.namespace)
