@@ -32,8 +32,10 @@ MEMORY = Rule(
 MIB = 2**20
 
 _SIZE = re.compile(r"([0-9]{1,15}(?:\.[0-9]{1,9})?) ?(?:([kmgt])i?)?(b?)", re.IGNORECASE)
+_JVM_OVERRIDE = "_JAVA_OPTIONS"
+_JVM_HEAP = re.compile(r"(?<![\w-])(-Xmx|-XX:MaxHeapSize)=?(\S+)")
 _HEAP_OPTIONS = (
-    (re.compile(r"(?<![\w-])(-Xmx|-XX:MaxHeapSize)=?(\S+)"), 1),
+    (_JVM_HEAP, 1),
     (re.compile(r"(?<![\w-])(--max[-_]old[-_]space[-_]size)[= ](\S+)"), MIB),
 )
 """The options of the JVM and of Node.js, each with the unit of a plain number."""
@@ -139,8 +141,9 @@ def _has_more_memory(container: Container, other: Container) -> bool:
 @lint_rule(MEMORY, images=ALL_IMAGES)
 def runtime_memory(container: Container) -> Iterator[Finding]:
     """Reports the heap of the JVM, Node.js, Go or .NET, and the cache of memcached."""
-    # Which of several settings wins depends on the start script, so only the smallest is certain.
-    found = min(_runtime_settings(container), key=lambda each: each.size, default=None)
+    # Which of several settings wins usually depends on the start script. Then only the smallest is certain.
+    smallest = min(_runtime_settings(container), key=lambda each: each.size, default=None)
+    found = _overriding_jvm_heap(container) or smallest
     if found is None:
         return
 
@@ -151,6 +154,19 @@ def runtime_memory(container: Container) -> Iterator[Finding]:
                 return
 
     yield from above_limit(container, found, share=0.75)
+
+
+def _overriding_jvm_heap(container: Container) -> MemorySetting | None:
+    """Returns the heap size in ``_JAVA_OPTIONS``, which the JVM reads after all its other options."""
+    scripts = [*container.argv, *(file.code for file in container.files)]
+    if any(re.search(rf"\b{_JVM_OVERRIDE}\b", script) for script in scripts):
+        return None  # the script may change the variable
+
+    # A percentage does not override a size.
+    options = str(container.constants.get(_JVM_OVERRIDE, ""))
+    if not _JVM_HEAP.search(options):
+        return None
+    return next(_in_variable(container, _JVM_OVERRIDE, options), None)
 
 
 def _runtime_settings(container: Container) -> Iterator[MemorySetting]:

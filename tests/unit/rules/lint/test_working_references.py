@@ -148,6 +148,21 @@ def test_a_memory_setting_must_fit_the_limit(shop, image, setting, too_much, fit
         assert shop.linted("LNT-124") == expected
 
 
+@pytest.mark.parametrize(
+    ("name", "value", "command", "expected"),
+    [
+        ("_JAVA_OPTIONS", "-Xmx1g", ["java", "-Xmx64m"], "error"),
+        ("_JAVA_OPTIONS", "-Xmx64m", ["java", "-Xmx1g"], ""),
+        ("_JAVA_OPTIONS", "-XX:MaxRAMPercentage=100", ["java", "-Xmx64m"], ""),
+        ("_JAVA_OPTIONS", "-Xmx1g", ["sh", "-c", "unset _JAVA_OPTIONS; java -Xmx64m"], ""),
+        ("JAVA_TOOL_OPTIONS", "-Xmx1g", ["java", "-Xmx64m"], ""),
+    ],
+)
+def test_the_heap_size_that_the_jvm_reads_last_counts(shop, name, value, command, expected):
+    shop.container.update(env=[{"name": name, "value": value}], command=command, args=[])
+    assert shop.linted("LNT-124") == expected
+
+
 def test_a_sidecar_may_share_the_variables_of_a_larger_container(shop):
     sidecar = load("{name: logs, image: 'logs:1', resources: {limits: {memory: 16Mi}}}")
     shop.pod["containers"].append({**sidecar, "env": shop.container["env"]})
