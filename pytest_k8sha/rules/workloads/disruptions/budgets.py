@@ -24,7 +24,7 @@ from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import (
     selected_replicas,
 )
 from pytest_k8sha.rules.workloads.disruptions.updates import rollout
-from pytest_k8sha.rules.workloads.fixes.disruption_budgets import fix_coverage
+from pytest_k8sha.rules.workloads.fixes.disruption_budgets import fix_coverage, is_namespace_wide
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.fixes.replicas import fix_budget
 from pytest_k8sha.rules.workloads.model import PLACEHOLDER, Inventory, Workload, require, subject
@@ -137,6 +137,13 @@ def _report_overlap(workload: Workload, budgets: list[Object]) -> Finding:
     generated = [budget for budget in budgets if owner_of(budget)]
     if len(generated) == 1:
         remedy = f"{remedy}; keep {_names(generated)}, which an operator would create again"
+
+    wide = [budget for budget in budgets if is_namespace_wide(budget)]
+    if len(wide) == 1:
+        remedy = (
+            f"{remedy}. The budget {_names(wide)} also covers other and future pods of the namespace: to keep "
+            "that, exclude this workload from its selector with a NotIn expression"
+        )
 
     return Finding.failed(
         workload,

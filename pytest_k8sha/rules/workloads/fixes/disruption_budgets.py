@@ -11,6 +11,7 @@ from pytest_k8sha.core.kubernetes.disruption_budgets import desired_healthy
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.rollouts import max_unavailable
+from pytest_k8sha.core.kubernetes.selectors import is_empty
 from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import selected_replicas
 from pytest_k8sha.rules.workloads.fixes import rollouts
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable, per_workload, replacing
@@ -31,6 +32,12 @@ def selects_only(inventory: Inventory, selector: Object | None, workload: Worklo
     live = islice((pod for pod in selected if not is_being_deleted(pod)), len(pods) + 1)
     templates = indexes.template_labels(workload.namespace).select(selector)
     return {*map(id, live)} == {*map(id, pods)} and all(other is workload for other in templates)
+
+
+def is_namespace_wide(budget: Object) -> bool:
+    """Whether a budget selects every pod of its namespace."""
+    selector = value_at(budget, "spec.selector")
+    return selector is not None and is_empty(selector)
 
 
 def sole_workload(inventory: Inventory, budget: Object) -> Workload | None:
@@ -136,6 +143,12 @@ def _deduplicate(inventory: Inventory, workload: Workload) -> Fix | None:
 
     # Keep a budget that a tool manages, or else the one with the workload's name.
     kept, *duplicates = sorted(budgets, key=rank)
+
+    # A budget for the whole namespace also covers future workloads. Keeping only that one is not safe either,
+    # because this workload would share its limit with them.
+    if not is_namespace_wide(kept) and any(map(is_namespace_wide, duplicates)):
+        return None
+
     summary = (
         f"Delete the duplicates of {subject(kept)}, which select the same pods with the same limit."
     )

@@ -201,6 +201,12 @@ def test_budgets_with_different_limits_are_not_deleted() -> None:
     assert fixes(budgets.check_coverage, inventory) == [None]
 
 
+def test_a_budget_for_the_whole_namespace_is_not_deleted() -> None:
+    wide = thing("PodDisruptionBudget", "all", selector={}, maxUnavailable=1)
+    inventory = cluster(web(), budget(maxUnavailable=1), wide)
+    assert fixes(budgets.check_coverage, inventory) == [None]
+
+
 RECREATE = {"type": "Recreate"}
 NO_SURGE = {"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}
 ONE_NODE_CLAIM = thing("PersistentVolumeClaim", "data", accessModes=["ReadWriteOnce"])
