@@ -27,7 +27,7 @@ from pytest_k8sha.rules.workloads import custom_kinds, operators, remedies
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import services
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
-from pytest_k8sha.rules.workloads.networking import service_endpoints
+from pytest_k8sha.rules.workloads.networking import service_endpoints, undeployed_ports
 from pytest_k8sha.rules.workloads.pod_placement import affinity_targets
 from pytest_k8sha.rules.workloads.pod_specs.job_templates import can_list_jobs, job_templates
 from pytest_k8sha.rules.workloads.results import code_of
@@ -74,7 +74,10 @@ class _Targets:
         running = (workload for workload in self.workloads.select(selector) if workload.replicas)
         workloads = sorted(islice(running, _CANDIDATES), key=str)
         jobs = list(islice(self._jobs.select(selector), _CANDIDATES))
-        return list(service_endpoints.dead_endpoints(self._inventory, service, workloads, jobs))
+        return [
+            *service_endpoints.dead_endpoints(self._inventory, service, workloads, jobs),
+            *undeployed_ports.undeployed_ports(self._inventory, service),
+        ]
 
     def nearest(self, selector: Mapping[str, str]) -> str:
         """Returns the labels of the pods that match the selector best, reduced to the keys of the selector."""
@@ -243,6 +246,13 @@ def _meant_namespaces(
         ),
         Cause("unknown-target-port", code=service_endpoints.WRONG_PORT),
         Cause(
+            "undeployed-target-port",
+            "broken",
+            "{object} {targets|target} a port that no running pod has",
+            code=undeployed_ports.CODE,
+            remedy="Roll out the template that has the port, or target a port of the running pods.",
+        ),
+        Cause(
             "selects-other-pods",
             "broken",
             "{object} also {sends|send} connections to pods that do not serve them",
@@ -262,7 +272,11 @@ def _meant_namespaces(
 def check_selectors(inventory: Inventory, judge: Judge) -> None:
     """Selectors are matched against the labels of the running pods, including role labels. The check
     skips selectors that match no pod by design, such as the replica Service of a single-instance
-    database.
+    database. Pod templates count too, so a Service passes if all its workloads are scaled to zero.
+
+    A named target port fails if the running pods lack it and no rollout will add it: the workload that
+    declares it is paused, is scaled to zero, or keeps its pods because of OnDelete or a partition. If an
+    operator may still replace those pods, the result is inconclusive.
 
     A Service also fails if it selects the pods of a Job, a CronJob or a worker that do not have its
     target port, or if the protocols of the two ports differ. A port need not be declared, so a

@@ -1,0 +1,66 @@
+"""A named target port must be in a running pod, or in a template that is being rolled out."""
+
+from __future__ import annotations
+
+import pytest
+
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.rules.workloads.networking.selector_targets import selectors
+from tests.unit.workload_sample import inventory, pods, service, workload
+
+WITH_PORT = {"containers": [{"name": "web", "ports": [{"name": "http", "containerPort": 8080}]}]}
+ON_DELETE = {"kind": "StatefulSet", "updateStrategy": {"type": "OnDelete"}}
+
+
+def partition(number):
+    return {"kind": "StatefulSet", "updateStrategy": {"rollingUpdate": {"partition": number}}}
+
+
+def judged(running, *workloads):
+    [finding] = selectors(inventory(*workloads, services=[service()], pods=running))
+    return finding
+
+
+@pytest.mark.parametrize("spec", [{"paused": True}, ON_DELETE, partition(3)])
+class TestWithoutARollout:
+    def test_a_port_that_no_pod_has_fails(self, spec):
+        web = workload(pod=WITH_PORT, **spec)
+
+        finding = judged(pods(web, "a", "b", "c"), web)
+
+        assert finding.is_failed
+        assert finding.code == "undeployed-target-port:http"
+
+    def test_one_pod_with_the_port_is_enough(self, spec):
+        web = workload(pod=WITH_PORT, **spec)
+        running = pods(web, "a", "b", "c")
+        running[-1]["spec"] |= WITH_PORT
+
+        assert judged(running, web).is_passed
+
+    def test_a_manifest_is_judged_by_its_template(self, spec):
+        assert judged([], workload(pod=WITH_PORT, **spec)).is_passed
+
+
+@pytest.mark.parametrize("spec", [{}, partition(2), {**ON_DELETE, "replicas": 4}])
+def test_a_port_that_the_next_pod_will_have_passes(spec):
+    web = workload(pod=WITH_PORT, **spec)
+    assert judged(pods(web, "a", "b", "c"), web).is_passed
+
+
+def test_an_operator_may_still_replace_the_pods():
+    web = workload(pod=WITH_PORT, **ON_DELETE)
+    web.obj["metadata"]["ownerReferences"] = [{"kind": "Database", "name": "web"}]
+
+    assert judged(pods(web, "a", "b", "c"), web).verdict is Verdict.INCONCLUSIVE
+
+
+def test_a_workload_at_zero_does_not_give_its_port_to_another():
+    web = workload()
+    old = workload("old", pod=WITH_PORT, labels=web.labels, replicas=0)
+
+    assert judged(pods(web, "a"), web, old).is_failed
+
+
+def test_an_application_that_is_scaled_to_zero_passes():
+    assert judged([], workload(pod=WITH_PORT, replicas=0)).is_passed
