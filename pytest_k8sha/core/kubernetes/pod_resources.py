@@ -75,6 +75,26 @@ def limits(pod_spec: Mapping[str, Any]) -> Amounts:
     )
 
 
+def exceeded_pod_level(pod_spec: Mapping[str, Any], field: str) -> Amounts:
+    """The pod-level ``requests`` or ``limits`` that the containers exceed, which makes the pod invalid.
+
+    Requests add up, while each app container's limit counts alone (``validatePodResourceConsistency``).
+    """
+    bounds = declared(pod_spec, field)
+    if not bounds:
+        return {}
+
+    if field == "requests":
+        parts = [_total(pod_spec, field)]
+    else:
+        parts = [declared(container, field) for container in pod_spec.get("containers") or ()]
+    return {
+        name: bound
+        for name, bound in bounds.items()
+        if any(part.get(name, 0) > bound for part in parts)
+    }
+
+
 def is_best_effort(pod_spec: Mapping[str, Any]) -> bool:
     """Whether a pod has the QoS class BestEffort: no request or limit for CPU or memory is above 0.
 

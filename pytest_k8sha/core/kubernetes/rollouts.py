@@ -112,6 +112,12 @@ def partition_of(workload: Mapping[str, Any]) -> int:
     return partition if isinstance(partition, int) else 0
 
 
+def ordinal_of(pod: Mapping[str, Any]) -> int:
+    """Returns the number at the end of the name of a StatefulSet's pod; 0 if there is none."""
+    suffix = pod["metadata"]["name"].rpartition("-")[2]
+    return int(suffix) if suffix.isdecimal() else 0
+
+
 def is_below_partition(stateful_set: Mapping[str, Any], ordinal: int) -> bool:
     """Whether the pod with this ordinal keeps the old template, even if it is deleted.
 

@@ -30,7 +30,16 @@ from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.rules.workloads.restarts import required_objects
 from pytest_k8sha.rules.workloads.restarts.admission import Admission
 from pytest_k8sha.rules.workloads.restarts.anti_affinity import REPELLED
+from pytest_k8sha.rules.workloads.restarts.class_defaults import (
+    WithClassDefaults,
+    policy_reads_priority,
+    quota_reads_priority,
+)
 from pytest_k8sha.rules.workloads.restarts.cold_start import ColdStart
+from pytest_k8sha.rules.workloads.restarts.earlier_templates import (
+    replacement_pods,
+    without_repeats,
+)
 from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
 from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod, predict
 from pytest_k8sha.rules.workloads.restarts.placement import Placement
@@ -76,7 +85,7 @@ class Restarts:
         """Applies a rule to each pod. An error affects only the workloads that need the failed request."""
         for pod in self.pods:
             try:
-                judge.add(rule(pod))
+                judge.add(replacement_pods(self.inventory, pod).judge(rule))
             except (Inconclusive, RequestError) as error:
                 judge.inconclusive(pod.workload, str(error))
         judge.add(self.skipped)
@@ -254,7 +263,8 @@ def check_built_in_admission(restarts: Restarts, judge: Judge) -> None:
     workload is reported unless a dry run is allowed, or `managedFields` show that one of its pods
     was admitted under the current label.
     """
-    restarts.apply(judge, restarts.admission().built_in)
+    rule = restarts.admission().built_in
+    restarts.apply(judge, WithClassDefaults(restarts.lookup, rule, quota_reads_priority))
 
 
 @check(
@@ -286,7 +296,8 @@ def check_policies(restarts: Restarts, judge: Judge) -> None:
     The message of a webhook or a `messageExpression` is not recorded, because it can quote secret
     values. The remedy has a kubectl command that shows it.
     """
-    restarts.apply(judge, restarts.admission().configured)
+    rule = restarts.admission().configured
+    restarts.apply(judge, WithClassDefaults(restarts.lookup, rule, policy_reads_priority))
 
 
 @check(
@@ -330,7 +341,8 @@ def check_matching_nodes(restarts: Restarts, judge: Judge) -> None:
     add a node for it. No new node helps with a local volume, or with a zone outside the node pools.
     A pod whose volume only a future node would reach is inconclusive.
     """
-    restarts.apply(judge, Placement(restarts.inventory, restarts.lookup).matching)
+    rule = Placement(restarts.inventory, restarts.lookup).matching
+    restarts.apply(judge, WithClassDefaults(restarts.lookup, rule))
 
 
 @check(
@@ -361,7 +373,8 @@ def check_room(restarts: Restarts, judge: Judge) -> None:
     add a node for it. No new node helps with a local volume, or with a zone outside the node pools.
     A pod whose volume only a future node would reach is inconclusive.
     """
-    restarts.apply(judge, Placement(restarts.inventory, restarts.lookup).room)
+    rule = Placement(restarts.inventory, restarts.lookup).room
+    restarts.apply(judge, WithClassDefaults(restarts.lookup, rule))
 
 
 @check(
@@ -432,7 +445,14 @@ def check_images(registries: Registries, restarts: Restarts, judge: Judge) -> No
     configuration file with `auths` entries. An image is missing only if the registry responds with
     404 and a matching error code. A timeout, 401, 403, 429 or 5xx is inconclusive.
     """
-    judge.add([*registries.results(restarts.pods), *restarts.skipped])
+    pods = list(restarts.pods)
+    skipped = list(restarts.skipped)
+    for pod in restarts.pods:
+        replacements = replacement_pods(restarts.inventory, pod)
+        pods += [other for other in replacements.pods if other.earlier_origin]
+        skipped += replacements.skipped
+
+    judge.add([*without_repeats(registries.results(pods)), *skipped])
 
 
 def allowed_registries(hosts: Collection[str]) -> Registries:

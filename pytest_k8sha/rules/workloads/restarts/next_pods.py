@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import dataclasses
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING
@@ -39,6 +40,18 @@ class NextPod:
     sample: Object | None
     pods: list[Object]
     limit_ranges: list[Object]
+    earlier_origin: str = ""
+    """Why the pod comes from an earlier template; empty if it comes from the current one."""
+    is_reconstructed: bool = False
+    """Whether that earlier template was derived from ``sample``."""
+    class_fields: Object = dataclasses.field(default_factory=dict)
+    """The fields of the spec that its RuntimeClass and PriorityClass set today. None removes a field."""
+    runtime_class: Object | None = None
+
+    @property
+    def has_exact_template(self) -> bool:
+        """Whether ``template`` is what the controller submits, without the changes of admission."""
+        return not self.is_reconstructed and not self.workload.derived
 
     @property
     def namespace(self) -> str:
@@ -69,12 +82,18 @@ class NextPod:
         for key in spec.keys() & {"containers", "initContainers"}:
             own = [_without_defaults(container, stale) for container in spec[key] or ()]
             spec[key] = [limit_ranges.with_defaults(container, defaults) for container in own]
+
+        for key, value in self.class_fields.items():
+            spec.pop(key, None)
+            if value is not None:
+                spec[key] = value
         return spec
 
     @cached_property
     def pod(self) -> Object:
         """The pod that validating admission would see."""
         priority = value_at(self.sample, "spec.priorityClassName")
+        priority = self.class_fields.get("priorityClassName", priority)
         spec = self.spec | ({"priorityClassName": priority} if priority else {})
         return self.manifest(self.sample or self.template, spec)
 
@@ -89,6 +108,20 @@ class NextPod:
     def claim_templates(self) -> list[str]:
         """The names of the ``volumeClaimTemplates``."""
         return claim_template_names(self.workload.spec)
+
+    def spec_of(self, pod: Object) -> Object:
+        """The spec of the replacement of one of the `distinct_pods`."""
+        if not self.workload.derived:
+            return self.spec
+
+        spec = {**pod["spec"], "nodeName": ""}
+        for key, value in self.class_fields.items():
+            # These were computed for the sample, and an operator may give other pods other values.
+            if spec.get(key) == value_at(self.sample, f"spec.{key}"):
+                spec.pop(key, None)
+                if value is not None:
+                    spec[key] = value
+        return spec
 
     def claims_of(self, pod: Object) -> list[str]:
         """The claims that the replacement of one of the `distinct_pods` would mount."""
@@ -140,6 +173,9 @@ class NextPod:
         remedy = ", or ".join(
             filter(None, [remedy, remedies.for_workload(self.workload, template_remedy)])
         )
+        if self.earlier_origin:
+            observation += f" ({self.earlier_origin})"
+            remedy += "; a change of the template reaches these pods only if the rollout continues"
         return Finding.failed(self.workload, observation, remedy=remedy, code=code)
 
     def skipped(self, reason: str) -> Finding:
@@ -148,6 +184,9 @@ class NextPod:
     def unknown(self, reason: str) -> Finding:
         """Returns an inconclusive finding about the workload."""
         return Finding.inconclusive(self.workload, reason)
+
+
+PodRule = Callable[[NextPod], Iterable[Finding]]
 
 
 def predict(
@@ -226,8 +265,12 @@ def _is_current(
         generation = annotations_of(workload.obj).get("deprecated.daemonset.template.generation")
         return generation in {None, labels.get("pod-template-generation")}
 
-    # Compare with the template of the pod's ReplicaSet or Job, which may have additional labels.
     original = value_at(owners.get(owner_of(pod).get("uid")), "spec.template") or template
+    return is_same_template(original, template)
+
+
+def is_same_template(original: Object, template: Object) -> bool:
+    """Whether a ReplicaSet or Job has its owner's ``template``. Its own may have additional labels."""
     return (
         original["spec"] == template["spec"]
         and labels_of(template).items() <= labels_of(original).items()

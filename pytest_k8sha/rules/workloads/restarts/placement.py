@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from pytest_k8sha.core.finding import Finding, Location
 from pytest_k8sha.core.kubernetes import node_affinity, pod_resources, taints
 from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.default_classes import runtime_class_conflicts
 from pytest_k8sha.core.kubernetes.storage import claim_names
 from pytest_k8sha.rules.workloads.cluster_nodes.new_nodes import NewNodes
 from pytest_k8sha.rules.workloads.restarts import kubelet
@@ -63,6 +64,14 @@ class Placement:
 
     def matching(self, pod: NextPod) -> Iterator[Finding]:
         """Checks node selectors, required node affinity, taints, the node affinity of volumes, and the kubelet."""
+        conflicts = runtime_class_conflicts(pod.runtime_class or {}, pod.template["spec"])
+        if conflicts and pod.has_exact_template:
+            runtime_class = f"RuntimeClass {pod.spec['runtimeClassName']}"
+            reason = f"it and {runtime_class} select different values of {', '.join(conflicts)}"
+            remedy = f"make the nodeSelector of the pod template agree with {runtime_class}"
+            yield pod.failed("node-labels", f"a new pod is rejected: {reason}", "", remedy)
+            return
+
         if not _has_default_scheduler(pod):
             yield pod.skipped(f"scheduler {pod.spec['schedulerName']} places its pods")
             return
@@ -146,7 +155,7 @@ class Placement:
             yield _Replica(pod.spec, self._affinities(pod, claim_names(pod.spec)), nodes)
 
         for running in pod.distinct_pods:
-            spec = {**running["spec"], "nodeName": ""} if pod.workload.derived else pod.spec
+            spec = pod.spec_of(running)
             volumes = self._affinities(pod, pod.claims_of(running))
             yield _Replica(spec, volumes, {running["spec"].get("nodeName", "")})
 

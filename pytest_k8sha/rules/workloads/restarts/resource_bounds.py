@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from pytest_k8sha.core.kubernetes import pod_resources
+from pytest_k8sha.core.kubernetes import limit_ranges, pod_resources
 from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.core.kubernetes.pod_resources import Amounts, amounts, declared, show
@@ -28,6 +28,22 @@ def violations(limit_range: Object, spec: Object) -> Iterator[str]:
                     f"container {container['name']}",
                     declared(container, "requests"),
                     declared(container, "limits"),
+                )
+
+    if spec.get("resources"):
+        yield from _defaults_above_pod_level(limit_range, spec)
+
+
+def _defaults_above_pod_level(limit_range: Object, spec: Object) -> Iterator[str]:
+    """LimitRanger sets its defaults without looking at pod-level resources, and validation then rejects the pod."""
+    for field, quantities in limit_ranges.container_defaults([limit_range]).items():
+        exceeded = pod_resources.exceeded_pod_level(spec, field)
+        for name, default in amounts(quantities).items():
+            is_applied = any(declared(c, field).get(name) == default for c in all_containers(spec))
+            if is_applied and name in exceeded:
+                yield (
+                    f"with the default {field}.{name} of {show(name, default)}, "
+                    f"the containers exceed the pod-level {show(name, exceeded[name])}"
                 )
 
 
