@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
-from pytest_k8sha.core.kubernetes.rollouts import is_below_partition
+from pytest_k8sha.core.kubernetes.rollouts import is_below_partition, ordinal_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -19,7 +19,8 @@ def predecessors(source: Source, replica: Replica) -> list[Replica]:
     if not owner or value_at(owner, "spec.podManagementPolicy") == "Parallel":
         return []
     keys = (
-        f"{replica.namespace}/{name_of(owner)}-{ordinal}" for ordinal in range(_ordinal(replica))
+        f"{replica.namespace}/{name_of(owner)}-{ordinal}"
+        for ordinal in range(ordinal_of(replica.pod))
     )
     return [source.by_revision[key] for key in keys if key in source.by_revision]
 
@@ -30,7 +31,7 @@ def next_pod(source: Source, replica: Replica) -> Object:
     pod = replica.pod
     revision = labels_of(pod).get("controller-revision-hash")
     is_current = value_at(owner, "status.updateRevision") in {None, revision}
-    if is_current or is_below_partition(owner, _ordinal(replica)):
+    if is_current or is_below_partition(owner, ordinal_of(replica.pod)):
         return pod
 
     spec = {**pod["spec"], **replica.template}
@@ -45,8 +46,3 @@ def _owner(source: Source, replica: Replica) -> Object:
     if replica.controller != "StatefulSet" or replica.has_operator:
         return {}
     return source.find("statefulsets.apps", owner_of(replica.pod)["name"], replica.namespace)
-
-
-def _ordinal(replica: Replica) -> int:
-    suffix = name_of(replica.pod).rpartition("-")[2]
-    return int(suffix) if suffix.isdigit() else 0
