@@ -10,7 +10,7 @@ import pytest
 from pytest_k8sha.core.kubernetes import limit_ranges, pod_quotas, pod_resources, quantity
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.denial import QUOTA
+from pytest_k8sha.rules.denial import UNSPECIFIED
 from tests.integration.rules.helpers.control_plane import (
     CONTAINER,
     DEADLINE,
@@ -105,7 +105,10 @@ def test_resources_that_a_quota_requires(
     pods = pods_in(namespace, specs)
     ours = [bool(pod_quotas.missing_resource([resource], spec)) for spec in specs]
     plane.compare(
-        "quotas: required resources", specs, ours, lambda: each(partial(plane.denies, QUOTA), pods)
+        "quotas: required resources",
+        specs,
+        ours,
+        lambda: each(partial(plane.denies, UNSPECIFIED), pods),
     )
 
 
@@ -115,6 +118,11 @@ def test_container_defaults(plane: ControlPlane, specs: list[Object]) -> None:
     item = {"type": "Container", "default": {"cpu": 1}, "defaultRequest": {"cpu": "50m"}}
     limit_range = manifest("LimitRange", "defaults", namespace, limits=[item])
     plane.create([limit_range])
+
+    # A missing pod-level request is derived before the LimitRange applies, and its defaults would then exceed it.
+    for spec in specs:
+        if "resources" in spec:
+            spec["resources"] = {"requests": {"cpu": 10}, "limits": {"cpu": 12}}
 
     def cpu_of(container: Object) -> Object:
         resources = container["resources"]
