@@ -114,6 +114,8 @@ class StepEntry(Entry):
     answered_at: AwareDatetime | None = None
     details: dict[str, Any] = {}
     findings: tuple[DrillFinding, ...] = ()
+    restores: tuple[dict[str, Any], ...] | None = None
+    """The data that the step really restored; see `pytest_k8sha.disaster_recovery.backup.real_restores`."""
 
 
 class Objective(Entry):
