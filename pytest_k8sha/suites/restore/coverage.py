@@ -13,6 +13,7 @@ from pytest_k8sha.core.text import listed
 from pytest_k8sha.disaster_recovery.backup.coverage import claims as cluster_claims
 from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim, Content
 from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
+from pytest_k8sha.disaster_recovery.backup.coverage.recovery_points import TABLE, recovery_points
 from pytest_k8sha.disaster_recovery.backup.coverage.survey import survey
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import Coverage, State
 from pytest_k8sha.rules.catalogue import Cause, check
@@ -110,6 +111,8 @@ def check_coverage(cluster: Cluster, namespaces: list[str], judge: Judge) -> Non
         raise NotEvaluated("there is no PersistentVolumeClaim")
 
     answers = survey(objects, claims)
+    judge.table(TABLE, [vars(point) for point in recovery_points(objects, claims, answers)])
+
     findings = list(_findings(cluster.name, claims, answers))
     if not findings:
         raise NotEvaluated("no workload has a bound PersistentVolumeClaim")

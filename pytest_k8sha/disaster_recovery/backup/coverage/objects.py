@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import cached_property
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from pytest_k8sha.clusters.providers.twin import origin
 from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
@@ -17,6 +18,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.core.kubernetes.objects import Object
 
+T = TypeVar("T")
+
 REDACTED = "are redacted in this copy; check the cluster itself, or take a new snapshot"
 """Ends the reason why settings with a placeholder cannot be judged."""
 
@@ -26,6 +29,14 @@ class ClusterObjects:
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
+        self._shared: dict[object, Any] = {}
+
+    def shared(self, create: Callable[[ClusterObjects], T]) -> T:
+        """Returns ``create(self)``, which is called once for all tools."""
+        if create not in self._shared:
+            self._shared[create] = create(self)
+        result: T = self._shared[create]
+        return result
 
     @cached_property
     def kinds(self) -> dict[tuple[str, str], Kind]:

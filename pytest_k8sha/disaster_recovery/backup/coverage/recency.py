@@ -27,9 +27,11 @@ class Recency:
     problem: str = ""
     is_overdue: bool = False
     """Whether a backup is known to be missing. Any other problem leaves that open."""
+    last_success: str = ""
 
     def applied_to(self, answer: Coverage, remedy: str) -> Coverage:
         """Corrects an answer that relies on the schedule. ``remedy`` is for an overdue backup."""
+        answer = replace(answer, last_success=answer.last_success or self.last_success)
         reason = f"{answer.reason}, but {self.problem}"
         if self.is_overdue and answer.state <= State.UNKNOWN:
             return replace(
@@ -45,6 +47,11 @@ def recency(objects: ClusterObjects, schedule: str, *, last_success: str, since:
 
     ``since`` is the timestamp from which the schedule should have made backups.
     """
+    result = _judge(objects, schedule, last_success, since)
+    return replace(result, last_success=last_success)
+
+
+def _judge(objects: ClusterObjects, schedule: str, last_success: str, since: str) -> Recency:
     if is_redacted(last_success):
         return Recency(f"the times of its backups {REDACTED}")
 

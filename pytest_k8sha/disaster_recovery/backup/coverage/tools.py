@@ -18,10 +18,12 @@ if TYPE_CHECKING:
 
 RECENT = 8 * DAY
 """Seconds for which a backup without a visible schedule shows that something makes backups, at least weekly."""
+OUTSIDE = "an object store outside the cluster"
+"""Where remedies advise to keep backups."""
 
 
 class State(IntEnum):
-    """How a tool treats a claim. Of several answers for one claim, the first in this order counts."""
+    """How a tool treats a claim. Each state after `UNKNOWN` is a failure."""
 
     COVERED = auto()
     UNREADABLE = auto()
@@ -37,6 +39,42 @@ class State(IntEnum):
     EXCLUDED = auto()
     """A setting leaves out this claim in particular."""
     NOT_SELECTED = auto()
+    IN_CLUSTER = auto()
+    """The backups are lost with the cluster, or with the storage of the claim. Only `survey` sets this."""
+    EXCEEDS_RPO = auto()
+    """The last backup is older than the RPO. Only `survey` sets this."""
+
+
+class Survives(IntEnum):
+    """The largest loss that a store is known to survive. The best comes first."""
+
+    REGION = auto()
+    CLUSTER = auto()
+    UNKNOWN = auto()
+    VOLUME = auto()
+    """It survives the loss of the claim's volume, and is lost with the cluster."""
+    NOTHING = auto()
+
+
+@dataclass(frozen=True)
+class Store:
+    """The place where backups are kept. `stores.Stores` classifies it."""
+
+    description: str
+    survives: Survives = Survives.UNKNOWN
+    claims: frozenset[tuple[str, str]] = frozenset()
+    """The namespace and name of each claim in which it keeps the backups."""
+    is_same_storage: bool = False
+    """Whether it consists of snapshots in the storage system of their volume."""
+
+    @property
+    def is_in_cluster(self) -> bool:
+        """Whether it is lost with the cluster or with its storage."""
+        return self.survives > Survives.UNKNOWN
+
+    def holds(self, claim: Claim) -> bool:
+        """Whether the store keeps its backups in this claim."""
+        return (claim.namespace, claim.name) in self.claims
 
 
 @dataclass(frozen=True)
@@ -53,6 +91,30 @@ class Coverage:
     """For `State.INACTIVE`, whether the schedule is meant to run, and has no recent success."""
     reported_as: tuple[Object, str] | None = None
     """The object and the cause under which another check reports an overdue backup, so that both make one problem."""
+    saved_by: str = ""
+    """What makes the backups, such as ``Velero Schedule velero/nightly``."""
+    last_success: str = ""
+    """The timestamp of the last successful backup."""
+    store: Store | None = None
+    """Where the backups are. For a claim without any, where ``remedy`` would put them."""
+    last_restore: str = ""
+    """The timestamp of the last completed restore of this data that the cluster's objects show."""
+    restored_by: str = ""
+    is_continuous: bool = False
+    """Whether the changes since ``last_success`` are saved too, as by WAL archiving."""
+    rpo: float | None = None
+    """The RPO of the data in seconds. Only `survey` sets this."""
+
+    @property
+    def survives(self) -> Survives:
+        return self.store.survives if self.store else Survives.UNKNOWN
+
+    def age(self, objects: ClusterObjects) -> float | None:
+        """Returns the seconds since the last success. None if there is none, or its time is redacted or invalid."""
+        try:
+            return objects.age(self.last_success) if self.last_success else None
+        except ValueError:
+            return None
 
 
 @dataclass(frozen=True)
@@ -67,6 +129,8 @@ class BackupTool:
     """For a database operator, its API group. The tool then knows all that the operator does for backups."""
     namespace_backup: type[SavedNamespace] | None = None
     """Implements `Cluster.backup` on the clusters that have the tool."""
+    snapshot_store: Callable[[ClusterObjects, Claim, str], Store] | None = None
+    """For a storage system, implements `Stores.of_snapshot` for the claims that it handles."""
 
 
 BACKUP_TOOLS: ExtensionPoint[BackupTool] = ExtensionPoint("StorageSystem.backup_tools", BackupTool)
