@@ -7,10 +7,10 @@ If you move or rename something, add a row to its table. The names in the tables
 - `members`: methods and properties, and functions whose signature has changed.
 - `fields`: instance attributes and dataclass fields.
 - `parameters`: keyword arguments.
+- ``stubs/``: for type checkers, the earlier modules that the manual showed. The wheel has it as ``pytest_k8sha-stubs``.
 
 Node ids are also in records and command lines, so their table is `core.renamed_tests`. `suite_modules` applies it to
-imports.
-- ``stubs/``: for type checkers, the earlier modules that the manual showed. The wheel has it as ``pytest_k8sha-stubs``.
+imports. `aliases` applies the tables of members, fields and parameters.
 
 `finder` applies the first table when a program imports a module, and the others after each module has run. No other
 code knows about earlier names: only `pytest_k8sha` and the top-level ``suites`` import this package, to install it.

@@ -31,7 +31,8 @@ WITHOUT_ROWS = {
     "plugin.hookspecs",
     "plugin.options",
     "plugin.whatif_options",
-    # The tables themselves.
+    # The tables, and the code that applies them.
+    "_compat.aliases",
     "_compat.attributes",
     "_compat.fields",
     "_compat.members",
@@ -218,7 +219,7 @@ def _extend(module: ModuleType) -> None:
     if name in WITHOUT_ROWS:
         return
 
-    from pytest_k8sha._compat.members import restore
+    from pytest_k8sha._compat.aliases import restore
 
     restore(module, name)
     if name == "core.registry":

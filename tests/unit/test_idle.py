@@ -57,6 +57,7 @@ def test_nothing_heavy_is_imported(tmp_path: Path, args: tuple[str, ...]) -> Non
             ".plugin.parallel",
             ".plugin.parallel.xdist",
             ".plugin.parallel.xdist_files",
+            "._compat.aliases",
             "._compat.attributes",
             "._compat.fields",
             "._compat.members",
