@@ -14,6 +14,10 @@ CACHE=${K8SHA_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/k8sha}
 
 # rig_has SCRIPT: whether K8SHA_RIG has this script. The rig builds what a machine cannot pull as images.
 rig=${K8SHA_RIG:-}
+if [ -n "$rig" ] && [ ! -d "$rig" ]; then
+  echo "K8SHA_RIG is '$rig', which is not a folder. Set it to the folder of the rig, or unset it." >&2
+  exit 2
+fi
 rig_has() { [ -n "$rig" ] && [ -e "$rig/$1" ]; }
 
 # Adds the programs of ci/tools to PATH.
