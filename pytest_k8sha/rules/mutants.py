@@ -331,22 +331,29 @@ def load(paths: Iterable[Path]) -> dict[str, Mutant]:
 def of_system(system: System) -> dict[str, Mutant]:
     """Reads the mutants in ``fixtures/mutants/`` of a system, like `load`. For a file that is not in a subfolder, SUITE
     is the name of the system's package."""
+    return _read(_files_of_system(system))
+
+
+def _files_of_system(system: System) -> dict[Path, str]:
+    """Returns the suite of each mutant file of a system."""
     folder = system.fixtures / "mutants"
     package = system.package.rpartition(".")[2]
 
     suites_by_file = {}
     for file in sorted(folder.rglob("*.yaml")):
         suites_by_file[file] = package if file.parent == folder else file.parent.name
-    return _read(suites_by_file)
+    return suites_by_file
 
 
 def built_in() -> dict[str, Mutant]:
     """Reads the mutants of the core and of the built-in systems, like `load`."""
-    mutants = load([bundled("fixtures", "mutants")])
+    files = sorted(bundled("fixtures", "mutants").rglob("*.yaml"))
+    suites_by_file = {file: file.parent.name for file in files}
     for system in systems():
         if system.built_in:
-            mutants |= of_system(system)
-    return mutants
+            suites_by_file |= _files_of_system(system)
+
+    return _read(suites_by_file)
 
 
 def read_only(mutants: Mapping[str, Mutant], checks: Mapping[str, CheckSpec]) -> dict[str, Mutant]:
@@ -367,6 +374,12 @@ class _Mutants(dict[str, Mutant]):
 
     def __missing__(self, name: str) -> Mutant:
         return self.by_file_name[name]
+
+    def __contains__(self, name: object) -> bool:
+        return super().__contains__(name) or name in self.by_file_name
+
+    def get(self, name: str, default: Any = None, /) -> Any:
+        return super().get(name) or self.by_file_name.get(name, default)
 
 
 def _read(suites_by_file: Mapping[Path, str]) -> dict[str, Mutant]:

@@ -45,3 +45,5 @@ def test_a_renamed_mutant_is_found_by_its_earlier_name() -> None:
     loaded = mutants.load([bundled("fixtures", "mutants", "restore")])
 
     assert loaded["restore/store-stump"] == loaded["restore/store-small-backup"]
+    assert loaded.get("restore/store-stump") == loaded["restore/store-small-backup"]
+    assert "restore/store-stump" in loaded
