@@ -42,8 +42,8 @@ class ReplacementPods:
         if self.unused:
             for finding in rule(self.unused):
                 if finding.is_failed:
-                    reason = f"its new template is not in use yet; with it, {finding.seen}"
-                    findings.append(self.unused.skipped(reason))
+                    seen = f"when the rollout continues with the new template, {finding.seen}"
+                    findings.append(replace(finding, seen=seen))
 
         not_passed = [finding for finding in findings if not finding.is_passed]
         yield from without_repeats(not_passed) or findings[:1]

@@ -102,9 +102,9 @@ def sandboxed(admitted=None, **class_fields):
 @pytest.mark.parametrize("rollout", [paused, partitioned])
 @pytest.mark.parametrize(
     ("old", "new", "expected"),
-    [(LARGE, SMALL, "quota"), (SMALL, LARGE, SKIPPED), (SMALL, SMALL, "passed")],
+    [(LARGE, SMALL, "quota"), (SMALL, LARGE, "quota"), (SMALL, SMALL, "passed")],
 )
-def test_the_quota_must_admit_the_template_in_use(rollout, old, new, expected):
+def test_the_quota_must_admit_the_template_in_use_and_the_new_one(rollout, old, new, expected):
     assert run(ADMISSION, QUOTA, *rollout(old, new)) == [expected]
 
 
