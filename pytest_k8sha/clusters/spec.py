@@ -212,6 +212,9 @@ class ClusterSpec(BaseModel):
         description="installs Chaos Mesh on a kind cluster: `true`, a version, or the path of a chart; "
         "`+FILE.yaml` adds values",
     )
+    standby_for: str | None = Field(
+        default=None, description="the cluster whose workloads this one takes over if that is lost"
+    )
 
     @field_validator("ceiling")
     @classmethod

@@ -247,6 +247,9 @@ class Session:
             with _collected(problems):
                 load(self.failover_plan, clusters)
 
+        if not problems:
+            self.primaries  # noqa: B018 - validates the names
+
     def _validate_records(self) -> None:
         """Raises `UsageError` if a record to compare with is missing, or this run's record cannot be written."""
         from pytest_k8sha.core.safety import hash_chain
@@ -379,6 +382,14 @@ class Session:
     def failover_plan(self) -> Path | None:
         """The failover plan of the fleet: the fleet file's, else that of the option."""
         return self.spec.failover or self.options.failover
+
+    @cached_property
+    def primaries(self) -> dict[str, str]:
+        """The primary of each cluster that is declared as a standby."""
+        from pytest_k8sha.disaster_recovery.multicluster import declared_standbys
+
+        options = self.config.option.k8sha_standby
+        return declared_standbys.read(self.spec, options, self.failover_plan)
 
     def tenants(self, cluster: Cluster) -> list[Tenant]:
         """Returns the tenants of a cluster. They are created on first use."""

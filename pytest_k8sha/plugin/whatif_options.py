@@ -55,6 +55,13 @@ def add_options(group: pytest.OptionGroup) -> None:
         metavar="RUN",
         help="the record of a fault search, or its folder, which says which calls are optional; repeatable",
     )
+    group.addoption(
+        "--k8sha-standby",
+        action="append",
+        default=[],
+        metavar="STANDBY[=PRIMARY]",
+        help="this cluster takes over the workloads of the other one if that is lost; repeatable",
+    )
     text = "ask this registry whether the running images still exist; `all` asks every registry; repeatable"
     group.addoption(
         "--k8sha-check-registry", action="append", default=[], metavar="HOST", help=text

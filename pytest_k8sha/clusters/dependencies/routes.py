@@ -20,15 +20,7 @@ ROUTE_KINDS = ("HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute", "UDPRoute")
 
 def route_edges(route: Object, services: Services) -> Iterator[Edge]:
     """Yields the edges from an Ingress or a Gateway API route to its Services; none for any other object."""
-    spec = route.get("spec") or {}
-    if route["kind"] == "Ingress":
-        references = ingress_references(spec)
-    elif route.get("apiVersion", "").startswith(GATEWAY_API):
-        references = _gateway_references(spec)
-    else:
-        return
-
-    for host, reference in references:
+    for host, reference in route_references(route):
         namespace = reference.get("namespace") or route["metadata"].get("namespace", "")
         name: Any = reference.get("name")
         port = _port_number(reference, services.specs.get((namespace, name), {}))
@@ -37,6 +29,15 @@ def route_edges(route: Object, services: Services) -> Iterator[Edge]:
         target = services.resolve(address, "")
         if target:
             yield Edge(str(ObjectRef.of(route)), *target, "route", host)
+
+
+def route_references(route: Object) -> Iterator[tuple[str, Object]]:
+    """Yields each host of an Ingress or a Gateway API route with a reference to a Service."""
+    spec = route.get("spec") or {}
+    if route["kind"] == "Ingress":
+        yield from ingress_references(spec)
+    elif route.get("apiVersion", "").startswith(GATEWAY_API):
+        yield from _gateway_references(spec)
 
 
 def ingress_references(spec: Object) -> Iterator[tuple[str, Object]]:

@@ -1,0 +1,187 @@
+"""Finds the workloads of a standby cluster that would take over from those of a primary.
+
+A declared standby stands in for every workload. Without a declaration, the only sign is the same workload at 0
+replicas. A staging cluster can look like that too, so `pair` looks for what tells them apart.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.dependencies.routes import GATEWAY_API, route_references
+from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
+from pytest_k8sha.rules.workloads.namespaces import is_add_on
+from pytest_k8sha.rules.workloads.scaling import scale_to_zero
+
+if TYPE_CHECKING:
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
+
+_TEST_ENVIRONMENT = re.compile(
+    r"(?<![a-z])(staging|stage|stg|dev|development|test|testing|qa|uat|sandbox|preview|(?:pre|non)-?prod)(?![a-z])"
+)
+_STANDBY_NAME = re.compile(r"(?<![a-z])(dr|standby|secondary|passive|failover|recovery)(?![a-z])")
+_ENVIRONMENT_LABELS = ("env", "environment", "stage")
+
+
+@dataclass(frozen=True)
+class WorkloadPair:
+    """A workload that runs in the primary, and the one with its kind, namespace and name in the standby."""
+
+    primary: Workload
+    standby: Workload
+    doubt: str = ""
+    """Why it may not be meant to take over. Its failures are then only suggestions."""
+
+
+@dataclass
+class Pairing:
+    """The workloads of a primary, by what a standby has for them."""
+
+    primary: str
+    standby: str
+    is_declared: bool
+    pairs: list[WorkloadPair] = field(default_factory=list)
+    missing: list[Workload] = field(default_factory=list)
+    """What a declared standby lacks."""
+    left_out: list[tuple[Workload, str]] = field(default_factory=list)
+    """The other workloads, each with the reason."""
+
+
+def pair(
+    primary_name: str,
+    primary: Inventory,
+    standby_name: str,
+    standby: Inventory,
+    *,
+    is_declared: bool,
+) -> Pairing:
+    """Pairs each workload that has replicas in the primary. Without pairs, an undeclared cluster is no standby."""
+    pairing = Pairing(primary_name, standby_name, is_declared)
+    counterparts = {str(workload): workload for workload in standby.workloads}
+    signs = _Signs(pairing, primary, standby)
+
+    for workload in filter(_has_replicas, primary.workloads):
+        counterpart = counterparts.get(str(workload))
+        if primary.is_placeholder(workload):
+            pairing.left_out.append((workload, "it only reserves capacity"))
+        elif not is_declared:
+            signs.add(workload, counterpart)
+        elif counterpart:
+            pairing.pairs.append(WorkloadPair(workload, counterpart))
+        elif is_add_on(workload.namespace):
+            pairing.left_out.append(
+                (workload, f"it is an add-on that {standby_name} does not have")
+            )
+        else:
+            pairing.missing.append(workload)
+    return pairing
+
+
+def may_be_standby(inventory: Inventory) -> bool:
+    """Whether `pair` can find anything in an undeclared cluster. If not, no other cluster needs to be read."""
+    stopped = (w for w in inventory.workloads if w.scalable and not w.replicas)
+    return any(not _scaler(inventory, workload) for workload in stopped)
+
+
+class _Signs:
+    """Decides which workloads of an undeclared cluster are on standby."""
+
+    def __init__(self, pairing: Pairing, primary: Inventory, standby: Inventory) -> None:
+        self._pairing = pairing
+        self._primary = primary
+        self._standby = standby
+
+        # Databases and add-ons run in a standby too, so only the other workloads show whether a cluster is in use.
+        running = {str(workload) for workload in primary.workloads if _has_replicas(workload)}
+        shared = [w for w in standby.workloads if str(w) in running and _is_application(w)]
+        active = sum(map(_has_replicas, shared))
+        self._is_in_use = active > max(len(shared) - active, 1)
+
+    def add(self, workload: Workload, counterpart: Workload | None) -> None:
+        name = self._pairing.standby
+        if counterpart is None:
+            reason = f"{name} does not have it, and is not declared as a standby"
+        elif counterpart.replicas:
+            reason = f"it runs in {name} too, which is not declared as a standby"
+        elif self._is_other_environment(workload, counterpart):
+            reason = f"its names or labels in {name} are those of another environment"
+        else:
+            reason = _scaler(self._standby, counterpart)
+
+        if counterpart and not reason:
+            doubt = self._doubt(workload, counterpart)
+            self._pairing.pairs.append(WorkloadPair(workload, counterpart, doubt))
+        else:
+            self._pairing.left_out.append((workload, reason))
+
+    def _is_other_environment(self, workload: Workload, counterpart: Workload) -> bool:
+        of_primary = _test_environments(self._pairing.primary, self._primary, workload)
+        of_standby = _test_environments(self._pairing.standby, self._standby, counterpart)
+        return of_primary != of_standby
+
+    def _doubt(self, workload: Workload, counterpart: Workload) -> str:
+        primary_hosts = set(_hosts(self._primary, workload.namespace))
+        standby_hosts = set(_hosts(self._standby, workload.namespace))
+        if primary_hosts & standby_hosts or _STANDBY_NAME.search(self._pairing.standby):
+            return ""
+
+        if primary_hosts and standby_hosts:
+            return "its routes have other hosts"
+        if _images(workload) != _images(counterpart):
+            return "it has other images"
+        if self._is_in_use:
+            return "most workloads run in both clusters"
+        return ""
+
+
+def _has_replicas(workload: Workload) -> bool:
+    return workload.scalable and workload.replicas > 0
+
+
+def _is_application(workload: Workload) -> bool:
+    return workload.kind == "Deployment" and not is_add_on(workload.namespace)
+
+
+def _scaler(inventory: Inventory, workload: Workload) -> str:
+    """Names what stops a workload while it is idle, or at night; empty if nothing is known to."""
+    indexes = inventory.indexes
+    cron_jobs = indexes.objects_by_name("batch", "CronJob", workload.namespace) or {}
+    for name, cron_job in cron_jobs.items():
+        is_active = not value_at(cron_job, "spec.suspend")
+        if is_active and "--replicas" in str(value_at(cron_job, "spec.jobTemplate")):
+            return f"CronJob {name} scales workloads on a schedule"
+
+    if indexes.objects_by_name("kube-green.com", "SleepInfo", workload.namespace):
+        return "kube-green scales its namespace on a schedule"
+    return scale_to_zero.intended(indexes, workload)
+
+
+def _test_environments(cluster: str, inventory: Inventory, workload: Workload) -> set[str]:
+    """Returns words such as ``staging`` from the name of the cluster, and the hosts and labels of a workload."""
+    namespaces = inventory.indexes.objects_by_name("", "Namespace", "") or {}
+    labels = {
+        **labels_of(namespaces.get(workload.namespace, {})),
+        **labels_of(workload.obj),
+        **workload.labels,
+    }
+
+    texts = [cluster]
+    texts += [text for key, text in labels.items() if key.split("/")[-1] in _ENVIRONMENT_LABELS]
+    # A top-level domain such as .dev says nothing.
+    texts += [host.rpartition(".")[0] for host in _hosts(inventory, workload.namespace)]
+    return set(_TEST_ENVIRONMENT.findall(" ".join(texts).lower()))
+
+
+def _hosts(inventory: Inventory, namespace: str) -> Iterator[str]:
+    for group, kind in (("networking.k8s.io", "Ingress"), (GATEWAY_API, "HTTPRoute")):
+        routes = inventory.indexes.objects_by_name(group, kind, namespace) or {}
+        for route in routes.values():
+            yield from (host for host, _ in route_references(route) if host)
+
+
+def _images(workload: Workload) -> set[str]:
+    """Returns the last part of each image name, since each region can have a registry of its own."""
+    return {container.get("image", "").split("/")[-1] for container in workload.containers}
