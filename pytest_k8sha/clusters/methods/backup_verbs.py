@@ -44,7 +44,9 @@ class BackupsOfTests(Protocol):
     """`pytest_k8sha.plugin.fixture_support.backups.ClusterBackups`."""
 
     def backup(self, namespace: str, method: str, timeout: float) -> NamespaceBackup: ...
-    def restore(self, backup: NamespaceBackup, namespace: str, timeout: float) -> str: ...
+    def restore(
+        self, backup: NamespaceBackup, namespace: str, timeout: float, *, isolated: bool
+    ) -> str: ...
     def fill(self, pod: Object, path: str, container: str, size: str | int) -> str: ...
     def checksum(self, pod: Object, path: str, container: str) -> str: ...
 
@@ -77,7 +79,12 @@ class BackupVerbs(Verbs):
         return self._backups().backup(namespace, method, timeout)
 
     def restore(
-        self, backup: NamespaceBackup, namespace: str = "", *, timeout: float = 300.0
+        self,
+        backup: NamespaceBackup,
+        namespace: str = "",
+        *,
+        timeout: float = 300.0,
+        isolated: bool = True,
     ) -> str:
         """Restores a backup of any cluster, waits until its workloads are ready, and returns the namespace::
 
@@ -86,12 +93,13 @@ class BackupVerbs(Verbs):
             cluster.restore(backup)
 
         ``namespace`` defaults to that of the backup, and is created if it does not exist. The volumes have their
-        data before the application starts.
+        data before the application starts. If Velero copies a namespace that the run did not create, a NetworkPolicy
+        lets the pods connect only to each other and to DNS, unless ``isolated`` is false.
 
         Raises `UsageError` if an object of the backup still exists there, and `AssertionError` if an object, a
         claim, a workload or a Service does not come back.
         """
-        return self._backups().restore(backup, namespace, timeout)
+        return self._backups().restore(backup, namespace, timeout, isolated=isolated)
 
     def fill(
         self,

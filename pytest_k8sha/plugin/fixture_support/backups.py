@@ -113,7 +113,9 @@ class ClusterBackups:
         claims = tuple(saved.content.bound_claims)
         return NamespaceBackup(saved.name, namespace, saved.method, claims, saved.not_saved)
 
-    def restore(self, backup: NamespaceBackup, namespace: str, timeout: float) -> str:
+    def restore(
+        self, backup: NamespaceBackup, namespace: str, timeout: float, *, isolated: bool
+    ) -> str:
         from pytest_k8sha.disaster_recovery.backup.namespaces.restore import restore
 
         cluster = self.cluster
@@ -141,7 +143,7 @@ class ClusterBackups:
         deadline = clock.Deadline(timeout)
         cleanup = self._cleanup(f"the restore of namespace {namespace}")
         try:
-            not_covered = restore(saved, cluster, namespace, cleanup, deadline)
+            not_covered = restore(saved, cluster, namespace, cleanup, deadline, isolated=isolated)
         except K8shaError as error:
             # The frames of a wait would push the cause far down.
             raise error.with_traceback(None) from None

@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from contextlib import ExitStack
 
     from pytest_k8sha.core.clock import Deadline
+    from pytest_k8sha.disaster_recovery.backup.isolation.namespaces import RestoreIsolation
     from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
     from pytest_k8sha.disaster_recovery.backup.namespaces.content import NamespaceContent
     from pytest_k8sha.extension import Cluster, Object
@@ -55,6 +56,7 @@ class VeleroBackup(SavedNamespace):
         self._backup: Object = {}
         self._volume_copies: list[Object] = []
         self._resources: dict[Key, str] = {}
+        self._excluded_policies: dict[tuple[str, str], dict[str, str]] = {}
 
     @classmethod
     def is_installed(cls, cluster: Cluster) -> bool:
@@ -115,6 +117,30 @@ class VeleroBackup(SavedNamespace):
 
         cleanup.callback(delete)
 
+    def isolate(self, cluster: Cluster, namespace: str) -> RestoreIsolation | None:
+        # Read-only runs load this module too, and need no probes.
+        from pytest_k8sha.disaster_recovery.backup.isolation import namespaces, policies
+
+        content = self.content
+        if content.is_own or self.is_original(cluster, namespace):
+            return None
+
+        # Velero also restores the policies that an operator owns.
+        kinds = ClusterObjects(cluster).kinds
+        served = [key for key in content.objects if (key.group, key.kind) in kinds]
+        resources = {key: kinds[key.group, key.kind].qualified for key in served}
+        excluded = policies.excluded_resources(cluster.kinds, resources)
+        external = external_effects.of_objects(content.restorable, self._resources)
+        restored = {key: content.objects[key] for key in served if resources[key] not in external}
+
+        # If the original accepts all connections, so does the copy, which the test may send traffic to.
+        allowed: dict[str, list[Object]] = {} if excluded else {"ingress": [{}]}
+        opt_out = "call restore(…, isolated=False)"
+        isolation = namespaces.RestoreIsolation(cluster, [namespace], opt_out, allowed)
+        isolation.begin(restored)
+        self._excluded_policies[cluster.name, namespace] = excluded
+        return isolation
+
     def restore(
         self, cluster: Cluster, namespace: str, cleanup: ExitStack, deadline: Deadline
     ) -> dict[Key, str]:
@@ -129,6 +155,7 @@ class VeleroBackup(SavedNamespace):
         excluded: dict[str, str] = {}
         if not content.is_own and not self.is_original(cluster, namespace):
             excluded = external_effects.of_objects(content.restorable, self._resources)
+        excluded |= self._excluded_policies.pop((cluster.name, namespace), {})
 
         spec: Object = {
             "backupName": self.name,

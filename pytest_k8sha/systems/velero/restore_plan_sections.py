@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Self
+from typing import Any, Self
 
-from pydantic import Field, model_validator
+from pydantic import Field, field_validator, model_validator
 
 from pytest_k8sha.core.plan_file import PlanModel, Seconds
 from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan, RestorePlanSection
@@ -74,6 +74,24 @@ class VeleroPlan(PlanModel):
     max_age: Seconds = Field(
         default=86400.0, description="the maximum age of the backup, counted from its start"
     )
+    isolated: bool = Field(
+        default=True,
+        description="whether a NetworkPolicy limits the pods of a test restore to each other and DNS",
+    )
+    allow: dict[str, list[dict[str, Any]]] = Field(
+        default_factory=dict,
+        description="more `ingress` and `egress` rules for that NetworkPolicy, such as for the API server",
+    )
+
+    @field_validator("allow")
+    @classmethod
+    def _valid_rules(cls, rules: dict[str, Any]) -> dict[str, Any]:
+        from pytest_k8sha.rules.tenancy.network.policy import Spec
+
+        if rules.keys() - {"ingress", "egress"}:
+            raise ValueError("only `ingress` and `egress` are allowed")
+        Spec.model_validate(rules)
+        return rules
 
     @model_validator(mode="after")
     def _one_target(self) -> Self:

@@ -14,6 +14,14 @@ from pytest_k8sha.clusters.kube.watch import watch
 from pytest_k8sha.clusters.providers.local import sealing
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.disaster_recovery.backup import real_restores
+from pytest_k8sha.disaster_recovery.backup.isolation import policies
+from pytest_k8sha.disaster_recovery.backup.isolation.namespaces import (
+    POSSIBLE_CAUSE,
+    SUBJECT,
+    RestoreIsolation,
+)
 from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
 from pytest_k8sha.disaster_recovery.backup.manifests import completeness
 from pytest_k8sha.disaster_recovery.backup.outcome.waiting import await_outcome
@@ -21,8 +29,10 @@ from pytest_k8sha.extension import (
     Cause,
     Impact,
     Inconclusive,
+    Judge,
     K8shaError,
     NotEvaluated,
+    ObjectRef,
     WaitTimeout,
     check,
     eventually,
@@ -46,7 +56,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.disaster_recovery.backup.plan import Plan
-    from pytest_k8sha.extension import Cluster, Judge
+    from pytest_k8sha.extension import Cluster, Finding, Object
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 
 VOLUMES, CLAIMS = "persistentvolumes", "persistentvolumeclaims"
@@ -90,6 +100,16 @@ def check_restore(
     modifiers itself. The restored application really starts, alongside the original and with its
     Secrets.
 
+    - Before the restore, a NetworkPolicy limits the scratch namespaces to each other and to DNS,
+      which includes port 53 of any address. The API server, operators and names such as
+      `db.shop.svc`, which still lead to the original, are blocked. `allow` in the plan adds rules,
+      and `isolated: false` omits the policy. Policies add up, so those in the backup are not
+      restored, including those of network plugins. The pods are stopped before the policy is deleted.
+    - Nothing is restored if a probe pod gets through the policy, another NetworkPolicy allows
+      egress, or a pod has `hostNetwork` or a secondary network. If the probe cannot run, or a
+      cluster-wide policy may allow egress, the restore runs, and its isolation is listed as not
+      evaluated. The probe tests one node. It does not show whether the network plugin lets a new pod
+      connect for a moment. No policy restricts volumes, or what an operator does for a restored object.
     - Objects with effects outside their namespace are not restored. These are Ingresses and other
       routes, DNS names and certificates, Services with an external address, objects that start work
       on their own such as CronJobs, and objects that represent external resources, such as an Argo
@@ -137,6 +157,10 @@ def restores(
         if sealing.is_local(cluster.state):
             sealing.seal(cluster.state)
 
+    if plan.isolated:
+        excluded |= policies.excluded_resources(cluster.kinds, stored.resources)
+
+    rules = modifiers.load(plan.modifiers) if plan.modifiers else None
     mapping = {name: cluster.create_namespace("k8sha-restore") for name in plan.namespaces}
     judge.table(
         "namespaces",
@@ -147,7 +171,15 @@ def restores(
         "namespaceMapping": mapping,
         "excludedResources": sorted(excluded),
     }
+    opt_out = "set `isolated: false` under `velero` in the restore plan"
+    isolation = RestoreIsolation(cluster, list(mapping.values()), opt_out, plan.allow)
+    files = Judge()
     try:
+        if plan.isolated:
+            isolation.begin(_to_restore(stored, plan, excluded, rules))
+        else:
+            judge.skipped(SUBJECT, "the restore plan turns it off")
+
         with _restored(cluster, stored, plan, spec) as velero_status:
             live, unlisted = backups.inventory(cluster)
             restored, omitted = _outcome_subjects(stored, live, excluded, mapping)
@@ -158,18 +190,28 @@ def restores(
                 simulate=bool(source),
                 beside_original=not source,
             )
+            if plan.isolated:
+                judge.add([isolation.finding()])
+            if plan.isolated and isolation.runs_pods:
+                outcome = [_with_possible_cause(finding) for finding in outcome]
+
             if CLAIMS not in excluded:
                 volumes.judge_restored_files(
-                    judge, source or cluster, cluster, stored, plan, mapping
+                    files, source or cluster, cluster, stored, plan, mapping
                 )
+                judge.add(files.findings)
     finally:
+        try:
+            isolation.stop_pods()
+        except K8shaError as error:
+            judge.inconclusive(SUBJECT, f"they may have outlived their NetworkPolicy: {error}")
+
         for name in mapping.values():
             # The run's cleanup deletes any remaining namespace and its disks.
             with suppress(K8shaError):
                 release_all(cluster.client, name)
                 cluster.delete_namespace(name, wait=False)
 
-    rules = modifiers.load(plan.modifiers) if plan.modifiers else None
     restorable = _without(judge, stored, excluded, plan.namespaces)
     mapped = expected.expected_objects(restorable, mapping, rules)
     expected_objects = {
@@ -183,7 +225,69 @@ def restores(
     hooks.judge_restore_hooks(judge, cluster, pods, velero_status)
     _report_comparison(judge, expected_objects, live, unlisted, velero_status)
     judge.add(outcome)
-    return restore_duration(velero_status)
+
+    elapsed = restore_duration(velero_status)
+    entries = [
+        real_restores.RealRestore(
+            cluster=(source or cluster).name,
+            data=claim,
+            verdict=verdict,
+            method="Velero",
+            backup=stored.name,
+            reason="" if verdict is Verdict.PASSED else reason,
+            recovered_to=stored.moment("startTimestamp"),
+            duration=elapsed.hi,
+        )
+        for claim, verdict, reason in _claim_results(files.findings, outcome, mapping)
+    ]
+    real_restores.record(judge, entries)
+    return elapsed
+
+
+def _to_restore(
+    stored: Stored, plan: VeleroPlan, excluded: Collection[str], rules: modifiers.Modifiers | None
+) -> dict[backups.Key, Object]:
+    """Returns the objects that Velero will create, including the pods of controllers, in their original namespaces."""
+    objects = {}
+    for key, obj in stored.objects.items():
+        resource = stored.resources[key]
+        if key.namespace in plan.namespaces and resource not in excluded:
+            objects[key] = rules.applied(obj, resource) if rules else obj
+    return objects
+
+
+def _with_possible_cause(finding: Finding) -> Finding:
+    """Adds to the finding of a workload that did not become ready that its backup need not be at fault."""
+    if not finding.is_inconclusive or not finding.object:
+        return finding
+    if finding.object.kind in {"PersistentVolumeClaim", "Service"}:
+        return finding
+
+    remedy = "`allow` under `velero` in the restore plan adds rules to it"
+    return replace(finding, seen=f"{finding.seen}; {POSSIBLE_CAUSE}; {remedy}")
+
+
+def _claim_results(
+    files: Sequence[Finding], outcome: Sequence[Finding], mapping: Mapping[str, str]
+) -> Iterator[tuple[ObjectRef, Verdict, str]]:
+    """Yields each original claim whose ``files`` were compared, with a verdict and its reason. Equal files are not
+    enough: the application must also have started on them."""
+    originals = {scratch: name for name, scratch in mapping.items()}
+    unmet = {}
+    for finding in outcome:
+        if finding.object and (finding.is_failed or finding.is_inconclusive):
+            unmet[finding.object.namespace] = f"{finding.subject}: {finding.seen}"
+
+    for finding in files:
+        if finding.object is None or finding.verdict is Verdict.NOT_EVALUATED:
+            continue
+
+        scratch = finding.object.namespace
+        claim = ObjectRef("PersistentVolumeClaim", finding.object.name, originals[scratch], "v1")
+        if finding.is_passed and scratch in unmet:
+            yield claim, Verdict.INCONCLUSIVE, unmet[scratch]
+        else:
+            yield claim, finding.verdict, finding.seen
 
 
 def _outcome_subjects(
@@ -256,7 +360,8 @@ def check_restore_elsewhere(
     """With `newCluster`, a Velero server on this machine restores into a new, sealed local cluster. It
     reads a private copy of the backup, so nothing is written to the store. CRDs, classes and roles
     must also be restored. Volumes are simulated, Velero's own objects are skipped, and restore hooks
-    are not tested. With `otherCluster`, that cluster's own Velero restores into scratch namespaces.
+    are not tested. With `otherCluster`, that cluster's own Velero restores into scratch namespaces,
+    which are isolated as in RST-VEL-003.
 
     In both cases, pods must be admitted and scheduled, and Services must get endpoints. The original
     cluster is only read.

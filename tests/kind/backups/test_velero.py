@@ -136,7 +136,9 @@ def test_hooks_run_and_files_come_back(velero: Velero, tmp_path: Path, matrix: M
     } == {}
     said = answers["RST-VEL-003"].describe(Verdict.PASSED)
     assert [
-        words for words in ("/wine: files: 1 of 1", "0 of 1 failed") if words not in said
+        words
+        for words in ("/wine: files: 1 of 1", "0 of 1 failed", "blocked a probe pod")
+        if words not in said
     ] == [], said
 
 

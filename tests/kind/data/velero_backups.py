@@ -7,6 +7,13 @@ import yaml
 
 STORE = Path(__file__).parents[3] / "examples" / "guestbook" / "k8s" / "store.yaml"
 SETTINGS = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "settings"}}
+CONNECT = """
+import socket, sys
+address = socket.gethostbyname(sys.argv[1])
+with socket.socket() as client:
+    client.settimeout(5)
+    print("blocked" if client.connect_ex((address, 80)) else "open")
+"""
 
 
 def guestbook():
@@ -37,6 +44,28 @@ def test_the_backup_restores_in_another_namespace(fleet):
 
     entries = west.request("service/guestbook", "GET /entries", namespace=copy)
     assert entries.json() == {"1": "hello"}
+
+
+def test_the_copy_of_production_cannot_reach_its_queue(fleet, request):
+    west = fleet["west"]
+
+    def connect(namespace, host):
+        command = ["python3", "-c", CONNECT, host]
+        return west.execute("deployment/guestbook", command, namespace=namespace).stdout.strip()
+
+    copy = west.restore(west.backup("worker"), f"{west.namespace}-copy")
+
+    assert connect("worker", "guestbook.queue") == "open"
+    assert connect(copy, "guestbook.queue") == "blocked"
+    assert connect(copy, "guestbook") == "open"
+    assert west.request("service/guestbook", "GET /entries", namespace=copy).json() == {}
+
+    (policy,) = west.resource("networking.k8s.io/v1", "NetworkPolicy").list(copy)
+    pods = west.resource("v1", "Pod").list(copy)
+    first_pod = min(pod["metadata"]["creationTimestamp"] for pod in pods)
+    assert policy["metadata"]["creationTimestamp"] < first_pod
+    # There would be a warning if the probe had not shown that the policy is enforced.
+    assert "isolation of the restored pods: " not in str(request.node._report_sections)
 
 
 def test_a_skipped_host_path_volume_fails_the_backup(fleet):

@@ -13,6 +13,7 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.clock import Deadline
+    from pytest_k8sha.disaster_recovery.backup.isolation.namespaces import RestoreIsolation
     from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
     from pytest_k8sha.disaster_recovery.backup.namespaces.content import NamespaceContent
 
@@ -58,6 +59,11 @@ class SavedNamespace(ABC):
     ) -> dict[Key, str]:
         """Restores into an existing namespace, without using the cluster of the backup, which may be lost. Returns the
         objects that it left out on purpose, each with the reason."""
+
+    def isolate(self, cluster: Cluster, namespace: str) -> RestoreIsolation | None:  # noqa: ARG002
+        """Keeps the pods that `restore` will start there from connecting to production. Returns None if this method
+        or this destination has no isolation."""
+        return None
 
     def is_original(self, cluster: Cluster, namespace: str) -> bool:
         """Whether this is the place from which the backup was taken."""

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.clock import Deadline
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.disaster_recovery.backup.isolation.namespaces import RestoreIsolation
     from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
     from pytest_k8sha.disaster_recovery.backup.namespaces.content import NamespaceContent
     from pytest_k8sha.disaster_recovery.backup.namespaces.method import SavedNamespace
@@ -38,7 +39,13 @@ _SETTLING = 30.0
 
 
 def restore(
-    saved: SavedNamespace, cluster: Cluster, namespace: str, cleanup: ExitStack, deadline: Deadline
+    saved: SavedNamespace,
+    cluster: Cluster,
+    namespace: str,
+    cleanup: ExitStack,
+    deadline: Deadline,
+    *,
+    isolated: bool = True,
 ) -> dict[str, str]:
     """Implements `Cluster.restore`. Returns the objects that were not restored or evaluated, each with the reason."""
     content = saved.content
@@ -54,10 +61,17 @@ def restore(
 
     # The pods of an operator name images that its custom resources do not.
     cluster.node_images.load_named([*content.restorable.values(), *content.pods])
+    isolation = saved.isolate(cluster, namespace) if isolated else None
+    if isolation:
+        cleanup.callback(isolation.stop_pods)
+
     left_out = saved.restore(cluster, namespace, cleanup, deadline)
     cluster.snapshot.forget()
 
-    findings = _await_application(content, left_out, cluster, namespace, deadline)
+    findings = _await_application(content, left_out, cluster, namespace, deadline, isolation)
+    if isolation:
+        findings.append(isolation.finding())
+
     reasons = {str(key): f"not restored: {reason}" for key, reason in left_out.items()}
     for finding in findings:
         if not finding.is_passed:
@@ -71,6 +85,7 @@ def _await_application(
     cluster: Cluster,
     namespace: str,
     deadline: Deadline,
+    isolation: RestoreIsolation | None,
 ) -> list[Finding]:
     """Returns the findings of a restore that works. Raises `RestoreFailed` for any other."""
     omitted = {replace(key, namespace=namespace) for key in left_out}
@@ -90,7 +105,8 @@ def _await_application(
             try:
                 cluster.wait(obj, timeout=deadline.left)
             except (WaitFailed, WaitTimeout) as error:
-                raise RestoreFailed(f"after the restore on {cluster.name}: {error}") from None
+                problem = f"after the restore on {cluster.name}: {error}"
+                raise RestoreFailed(problem, remedy=isolation.advice if isolation else "") from None
 
     timeout = min(deadline.left, _SETTLING)
     findings = await_outcome(cluster, expected, omitted=omitted, simulate=False, timeout=timeout)

@@ -46,7 +46,7 @@ def names(policies: Iterable[Unevaluated]) -> str:
     return listed((policy.name for policy in policies), SHOWN)
 
 
-def _effect(kind: Kind) -> PolicyEffect | None:
+def effect_of(kind: Kind) -> PolicyEffect | None:
     """Returns the traffic that a kind can affect; None if it affects none. An undeclared kind named *NetworkPolicy
     can affect anything."""
     for addon in NETWORK_ADDONS:
@@ -70,7 +70,7 @@ def read(cluster: Cluster, evaluated: Callable[[Kind], bool]) -> list[Unevaluate
         addon.aggregated_group: addon.group for addon in NETWORK_ADDONS if addon.aggregated_group
     }
     for kind in sorted(cluster.kinds, key=lambda kind: kind.group):
-        effect = _effect(kind)
+        effect = effect_of(kind)
         # An aggregated API serves the same objects as the CRDs, so only one of the two is read.
         crd_group = crd_groups.get(kind.group, kind.group)
         key = crd_group, kind.kind

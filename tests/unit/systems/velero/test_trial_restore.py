@@ -323,9 +323,10 @@ def test_velero_receives_the_exclusions(monkeypatch: pytest.MonkeyPatch) -> None
     cluster: Any = SimpleNamespace(
         client=None, create_namespace=lambda _: "new", delete_namespace=lambda *_, **__: None
     )
-    velero_restore.restores(judge, cluster, backup, wanted(excluded=["Secret"]))
+    velero_restore.restores(judge, cluster, backup, wanted(excluded=["Secret"], isolated=False))
     assert specs[0]["excludedResources"] == ["httpproxies.projectcontour.io", "secret"]
     assert {finding.subject: str(finding.verdict) for finding in judge.findings} == {
+        "isolation of the restored pods": "not evaluated",
         "HTTPProxy shop/o": "not evaluated",
         "Secret shop/o": "not evaluated",
         "ConfigMap new/o": "passed",
@@ -365,7 +366,7 @@ def test_a_disk_elsewhere_leaves_no_volume_out(
     cluster: Any = SimpleNamespace(
         client=None, create_namespace=lambda _: "new", delete_namespace=lambda *_, **__: None
     )
-    velero_restore.restores(judge, cluster, backup, wanted())
+    velero_restore.restores(judge, cluster, backup, wanted(isolated=False))
     assert specs[0]["excludedResources"] == left
     open_ = [
         finding.subject for finding in judge.findings if finding.verdict is Verdict.INCONCLUSIVE
@@ -419,7 +420,7 @@ def test_a_namespace_that_the_backup_lacks_is_not_passed(
             (["shop", "crm"], Verdict.INCONCLUSIVE),
         ):
             judge = Judge()
-            look(judge, wanted(namespaces=namespaces, newCluster={}))
+            look(judge, wanted(namespaces=namespaces, newCluster={}, isolated=False))
             assert judge.conclude()[0] is verdict, (number, judge.findings)
     # Nor is it said that there is no volume, where nobody knows.
     judge = Judge()

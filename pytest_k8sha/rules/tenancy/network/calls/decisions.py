@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.policy import Direction, IPBlock, Peer, Policy, Rule
 
 DNS_PORT = 53
-_DNS_POD_PORTS = (DNS_PORT, 1053, 5353, 8053)
+DNS_POD_PORTS = (DNS_PORT, 1053, 5353, 8053)
 """A DNS server that does not run as root listens on another port than its Service."""
 _POD_ADDRESSES = ("10.244.0.1", "172.20.0.1", "192.168.0.1")
 
@@ -224,7 +224,7 @@ def _may_hold(block: IPBlock, pod: Pod) -> bool:
 def _possible_dns_endpoints() -> Iterator[Endpoint]:
     """Yields stand-ins for a cluster DNS whose pods are not known."""
     namespace = Namespace("kube-system", {NAMESPACE_NAME: "kube-system"})
-    for port in _DNS_POD_PORTS:
+    for port in DNS_POD_PORTS:
         named = (NamedPort("dns", port, UDP),)
         pod = Pod("the cluster DNS", namespace, NO_ADDRESS, {"k8s-app": "kube-dns"}, ports=named)
         yield Endpoint(pod, UDP, port)

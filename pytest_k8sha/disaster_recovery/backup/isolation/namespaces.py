@@ -1,0 +1,163 @@
+"""Isolates the namespaces of a test restore, from before its first pod starts until its last one has ended."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError, WaitTimeout
+from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
+from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.core.text import listed
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.backup.isolation import enforcement, policies
+from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
+from pytest_k8sha.rules.tenancy.network.endpoints import Namespace
+from pytest_k8sha.rules.tenancy.network.policy import API_VERSION
+from pytest_k8sha.rules.tenancy.network.rules import Rules
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.kubernetes.objects import Object
+
+SUBJECT = ObjectRef.for_name("isolation of the restored pods")
+POSSIBLE_CAUSE = (
+    f"the cause may be the NetworkPolicy {policies.NAME}, which isolates the restored pods"
+)
+
+_STOP_TIMEOUT = 60.0
+
+
+@dataclass
+class RestoreIsolation:
+    """The pods of ``namespaces`` reach only each other and DNS. ``allowed`` has more ``ingress`` and ``egress`` rules,
+    and ``opt_out`` tells the user how to restore without isolation."""
+
+    cluster: Cluster
+    namespaces: Sequence[str]
+    opt_out: str
+    allowed: Mapping[str, list[Object]] = field(default_factory=dict)
+    _untested_reason: str = field(default="no probe pod has run", init=False)
+    _has_begun: bool = field(default=False, init=False)
+
+    @property
+    def runs_pods(self) -> bool:
+        """Also true for a cluster without nodes, where an autoscaler may add them."""
+        known = self.cluster.capabilities.known
+        return "nodes:real" in known or "nodes:simulated" not in known
+
+    @property
+    def advice(self) -> str:
+        """What to consider if a restored pod does not become ready."""
+        return f"{POSSIBLE_CAUSE}; if they may connect to production, {self.opt_out}"
+
+    def begin(self, objects: Mapping[Key, Object]) -> None:
+        """Creates the policies. Raises `Inconclusive` if they are known not to isolate the pods of ``objects``."""
+        if self.runs_pods:
+            gap = self._known_gap(objects) or self._probe()
+            if gap:
+                raise Inconclusive(
+                    f"nothing was restored, because the restored pods could connect to production: {gap}",
+                    remedy=f"if a second copy of the application can do no harm, {self.opt_out}",
+                )
+
+        self._apply(self.allowed)
+        self._has_begun = True
+
+    def finding(self) -> Finding:
+        """Says what is known about the isolation after the restore, when operators have added their objects."""
+        if not self.runs_pods:
+            return Finding.skipped(SUBJECT, "the nodes are simulated, and send no packets")
+
+        pods = {Key.of(pod): pod for pod in self._pods()}
+        gap = self._known_gap(pods)
+        if gap:
+            return Finding.inconclusive(SUBJECT, f"they may have connected to production: {gap}")
+
+        doubts = list(self._doubts())
+        if doubts:
+            return Finding.skipped(SUBJECT, f"they have a NetworkPolicy, but {'; '.join(doubts)}")
+
+        seen = "their NetworkPolicy blocked a probe pod before the restore"
+        if self.allowed.get("egress"):
+            seen += "; your own egress rules were added afterwards"
+        return Finding.passed(SUBJECT, seen)
+
+    def stop_pods(self) -> None:
+        """Ends the pods for good. The deletion of a namespace can remove its policies while its pods still run.
+        Raises `WaitTimeout`."""
+        if not self._has_begun or not self.runs_pods:
+            return
+
+        # Whatever controls the pods, it cannot replace them under this quota.
+        quotas = self.cluster.resource("v1", "ResourceQuota")
+        quota = {"metadata": {"name": policies.NAME}, "spec": {"hard": {"pods": "0"}}}
+        occupied = {pod["metadata"]["namespace"] for pod in self._pods()}
+        for namespace in occupied:
+            quotas.apply(quota, namespace)
+
+        def have_ended() -> bool:
+            limits = [value_at(quotas.get(policies.NAME, name), "status.hard") for name in occupied]
+            running = [pod for pod in self._pods() if not is_terminated(pod)]
+            for pod in running:
+                location = (name_of(pod), pod["metadata"]["namespace"])
+                self.cluster.resource("v1", "Pod").delete(*location, grace=1, missing_ok=True)
+            return all(limits) and not running
+
+        eventually(have_ended, what="the restored pods have ended", timeout=_STOP_TIMEOUT)
+
+    def _pods(self) -> Iterator[Object]:
+        for namespace in self.namespaces:
+            yield from self.cluster.resource("v1", "Pod").list(namespace)
+
+    def _apply(self, allowed: Mapping[str, list[Object]]) -> None:
+        manifest = policies.manifest(self.namespaces, allowed)
+        for namespace in self.namespaces:
+            self.cluster.resource(API_VERSION, "NetworkPolicy").apply(manifest, namespace)
+
+    def _known_gap(self, objects: Mapping[Key, Object]) -> str:
+        """Returns why the policy does not isolate all pods; empty if no object shows that."""
+        exempt = policies.outside_pod_network(objects)
+        if exempt:
+            return f"no NetworkPolicy applies to the hostNetwork or secondary network of {listed(exempt)}"
+
+        self.cluster.snapshot.forget()
+        for namespace in self.namespaces:
+            others = policies.allowing_egress(Rules.of(self.cluster, namespace))
+            if others:
+                return f"egress from their namespace is allowed by {listed(others)}"
+        return ""
+
+    def _probe(self) -> str:
+        """Returns what a probe pod has shown against the isolation; empty if it was blocked, or could not run."""
+        try:
+            # Without the user's rules, which may allow the probe's connection.
+            is_blocked = enforcement.blocks_egress(
+                self.cluster, self.namespaces[0], lambda: self._apply({})
+            )
+        except (NotEvaluated, RequestError, WaitTimeout) as error:
+            self._untested_reason = str(error)
+            return ""
+
+        if not is_blocked:
+            return (
+                "a probe pod reached another namespace despite a NetworkPolicy, so the network plugin of "
+                f"cluster {self.cluster.name} does not enforce it, or a cluster-wide policy overrules it"
+            )
+
+        self._untested_reason = ""
+        return ""
+
+    def _doubts(self) -> Iterator[str]:
+        overruling = set()
+        for name in self.namespaces:
+            namespace = Namespace.of(self.cluster.resource("v1", "Namespace").get(name))
+            overruling.update(policies.overruling(Rules.of(self.cluster, name), namespace))
+
+        if overruling:
+            yield f"{listed(sorted(overruling))} may allow what it denies"
+        if self._untested_reason:
+            yield f"whether it is enforced is unknown: {self._untested_reason}"

@@ -1,0 +1,273 @@
+"""The pods of a test restore cannot connect to production, and the result claims no more than was observed."""
+
+from __future__ import annotations
+
+from contextlib import nullcontext
+from types import SimpleNamespace
+
+import pytest
+from pydantic import ValidationError
+
+from pytest_k8sha.clusters.kube.discovery import Kind
+from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import group_of
+from pytest_k8sha.core.model import ObjectRef, Verdict
+from pytest_k8sha.disaster_recovery.backup import real_restores
+from pytest_k8sha.disaster_recovery.backup.isolation import enforcement, namespaces, policies
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.tenancy.network import policy
+from pytest_k8sha.rules.tenancy.network.endpoints import Address, Namespace, Pod
+from pytest_k8sha.rules.tenancy.network.evaluate import Evaluator
+from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
+    ConnectionOutcome,
+    ProbeResult,
+)
+from pytest_k8sha.systems.velero import trial_restore, volumes
+from tests.unit.addon_clusters import network_policy, resource
+from tests.unit.velero_backups import CLAIM, stored, wanted
+
+TIMES = {"startTimestamp": "2026-01-01T00:00:00Z", "completionTimestamp": "2026-01-01T00:00:09Z"}
+ANY_EGRESS = "{podSelector: {}, egress: [{}]}"
+
+
+def pod_in(name, number=1):
+    namespace = Namespace(name, {"kubernetes.io/metadata.name": name})
+    return Pod(f"pod-{number}", namespace, f"10.1.0.{number}", {})
+
+
+class FakeCluster:
+    """Lists ``objects``, and notes each change in ``events``. Its restore starts one pod."""
+
+    name = "prod"
+
+    def __init__(self):
+        self.objects = []
+        self.events = []
+        self.restore_spec = None
+        self.capabilities = SimpleNamespace(known={"nodes:real": ""})
+        self.client = SimpleNamespace(discovery=SimpleNamespace(unavailable={}))
+        self.snapshot = SimpleNamespace(
+            forget=lambda: None, derived=lambda _, read: read(), current=self.current
+        )
+
+    @property
+    def kinds(self):
+        verbs = frozenset({"list"})
+        return [Kind(group_of(obj), "v1", obj["kind"], "", True, verbs) for obj in self.objects]
+
+    def current(self, version, kind, namespace=""):
+        objects = [o for o in self.objects if (o["apiVersion"], o["kind"]) == (version, kind)]
+        return [o for o in objects if namespace in {"", o["metadata"].get("namespace")}]
+
+    def resource(self, version, kind):
+        return SimpleNamespace(
+            list=lambda namespace: self.current(version, kind, namespace),
+            apply=lambda *_: self.events.append(kind),
+            get=lambda name, *_: {**resource(kind, name), "status": {"hard": {"pods": "0"}}},
+            delete=self.delete_pod,
+        )
+
+    def create_namespace(self, _):
+        return "copy"
+
+    def delete_namespace(self, *_, **__):
+        self.events.append("namespace deleted")
+
+    def delete_pod(self, *_, **__):
+        self.events.append("pod deleted")
+        self.objects.remove(resource("Pod", "copy/worker"))
+
+    def restored(self, _backup, _plan, spec):
+        self.events.append("Restore")
+        self.restore_spec = spec
+        self.objects.append(resource("Pod", "copy/worker"))
+        return nullcontext(TIMES)
+
+
+@pytest.fixture
+def prod(monkeypatch, fake_clock):
+    monkeypatch.setattr(trial_restore, "_restored", FakeCluster.restored)
+    monkeypatch.setattr(trial_restore.backups, "inventory", lambda _: ({}, {}))
+    monkeypatch.setattr(trial_restore, "release_all", lambda *_: None)
+    monkeypatch.setattr(enforcement, "blocks_egress", lambda *_: True)
+    return FakeCluster()
+
+
+def restore(cluster, *objects, **plan):
+    judge = Judge()
+    backup = stored(CLAIM, *objects)
+    backup.about["status"].update(TIMES)
+    trial_restore.restores(judge, cluster, backup, wanted(**plan))
+    return judge
+
+
+def isolation_verdict(judge):
+    (finding,) = [each for each in judge.findings if each.object == namespaces.SUBJECT]
+    return finding.verdict
+
+
+@pytest.mark.parametrize(
+    ("target", "protocol", "port", "is_allowed"),
+    [
+        (pod_in("copy", 2), "TCP", 5672, True),
+        (pod_in("second-copy", 2), "TCP", 5672, True),
+        (pod_in("kube-system", 2), "UDP", 53, True),
+        (pod_in("openshift-dns", 2), "UDP", 5353, True),
+        (Address("10.9.0.10", "a DNS cache"), "UDP", 53, True),
+        (pod_in("shop", 2), "TCP", 5672, False),
+        (pod_in("kube-system", 2), "TCP", 443, False),
+        (Address("10.9.0.11", "a managed queue"), "TCP", 443, False),
+    ],
+)
+def test_a_restored_pod_reaches_only_the_copy_and_dns(target, protocol, port, is_allowed):
+    names = ["copy", "second-copy"]
+    manifest = policies.manifest(names, {})
+    evaluator = Evaluator([policy.of(manifest, namespace=name) for name in names])
+
+    assert bool(evaluator.evaluate(pod_in("copy"), target, protocol, port)) is is_allowed
+
+
+def test_the_policy_exists_for_as_long_as_the_pods(prod):
+    judge = restore(prod)
+
+    assert prod.events == [
+        "NetworkPolicy",
+        "Restore",
+        "ResourceQuota",
+        "pod deleted",
+        "namespace deleted",
+    ]
+    assert isolation_verdict(judge) is Verdict.PASSED
+
+
+@pytest.mark.parametrize(
+    "kind",
+    [
+        "NetworkPolicy.networking.k8s.io",
+        "CiliumNetworkPolicy.cilium.io",
+        "NetworkPolicy.crd.projectcalico.org",
+    ],
+)
+def test_the_policies_of_the_backup_are_not_restored(prod, kind):
+    original = resource(kind, "shop/open", ANY_EGRESS)
+    prod.objects.append(original)
+
+    restore(prod, original)
+
+    assert prod.restore_spec["excludedResources"] == [original["kind"].lower()]
+
+
+@pytest.mark.parametrize(
+    "workload",
+    [
+        resource("Deployment.apps", "shop/a", "{template: {spec: {hostNetwork: true}}}"),
+        resource("Consumer.example.com", "shop/a", "{pools: [{hostNetwork: true}]}"),
+        resource("Pod", "shop/a", annotations={"k8s.v1.cni.cncf.io/networks": "vlan"}),
+    ],
+)
+def test_a_pod_to_which_no_policy_applies_is_not_started(prod, workload):
+    with pytest.raises(Inconclusive, match="shop/a"):
+        restore(prod, workload)
+
+    assert prod.events == ["namespace deleted"]
+
+
+def test_nothing_is_restored_if_the_policy_is_not_enforced(prod, monkeypatch):
+    monkeypatch.setattr(enforcement, "blocks_egress", lambda *_: False)
+
+    with pytest.raises(Inconclusive):
+        restore(prod)
+
+    assert "Restore" not in prod.events
+
+
+def test_nothing_is_restored_if_a_generated_policy_allows_egress(prod):
+    prod.objects.append(network_policy("copy", ANY_EGRESS))
+
+    with pytest.raises(Inconclusive, match="copy/plain"):
+        restore(prod)
+
+
+def test_a_generated_policy_for_dns_is_harmless(prod):
+    prod.objects.append(network_policy("copy", "{egress: [{ports: [{port: 53}]}]}"))
+
+    assert isolation_verdict(restore(prod)) is Verdict.PASSED
+
+
+@pytest.mark.parametrize(
+    ("kind", "spec"),
+    [
+        (
+            "CiliumClusterwideNetworkPolicy.cilium.io",
+            "{endpointSelector: {}, egress: [{toEntities: [world]}]}",
+        ),
+        (
+            "AdminNetworkPolicy.policy.networking.k8s.io",
+            "{subject: {namespaces: {}}, egress: [{action: Allow, to: [{networks: [10.9.0.0/16]}]}]}",
+        ),
+    ],
+)
+def test_isolation_does_not_pass_under_a_cluster_wide_policy(prod, kind, spec):
+    prod.objects.append(resource(kind, "open", spec))
+
+    assert isolation_verdict(restore(prod)) is Verdict.NOT_EVALUATED
+
+
+def test_isolation_does_not_pass_without_a_probe(prod, monkeypatch):
+    def cannot_start(*_):
+        raise NotEvaluated("no image")
+
+    monkeypatch.setattr(enforcement, "blocks_egress", cannot_start)
+
+    assert isolation_verdict(restore(prod)) is Verdict.NOT_EVALUATED
+    assert prod.events[:2] == ["NetworkPolicy", "Restore"]
+
+
+def probe(before, after):
+    outcomes = [before]
+    return enforcement.becomes_blocked(
+        lambda: ProbeResult(ConnectionOutcome(outcomes[-1])), lambda: outcomes.append(after)
+    )
+
+
+@pytest.mark.parametrize(
+    ("after", "is_blocked"), [("blocked", True), ("refused", True), ("open", False)]
+)
+def test_the_probe_compares_before_and_after(fake_clock, after, is_blocked):
+    assert probe("open", after) is is_blocked
+
+
+@pytest.mark.parametrize(("before", "after"), [("blocked", "blocked"), ("open", "not observed")])
+def test_a_probe_that_does_not_work_shows_no_denial(fake_clock, before, after):
+    with pytest.raises(NotEvaluated):
+        probe(before, after)
+
+
+@pytest.mark.parametrize("rules", [{"egress": [{"too": []}]}, {"podSelector": []}])
+def test_a_misspelt_rule_is_rejected(rules):
+    with pytest.raises(ValidationError):
+        wanted(allow=rules)
+
+
+@pytest.mark.parametrize(
+    ("files", "workload", "recorded"),
+    [
+        (Finding.passed, Finding.passed, ["passed"]),
+        (Finding.passed, Finding.inconclusive, ["inconclusive"]),
+        (Finding.failed, Finding.passed, ["failed"]),
+        (Finding.skipped, Finding.passed, []),
+    ],
+)
+def test_a_claim_is_restored_if_its_files_and_pods_are(
+    prod, monkeypatch, files, workload, recorded
+):
+    compared = files(ObjectRef("PersistentVolumeClaim", "mysql-0", "copy"), "")
+    started = workload(ObjectRef("StatefulSet", "mysql", "copy"), "")
+    monkeypatch.setattr(volumes, "judge_restored_files", lambda judge, *_: judge.add([compared]))
+    monkeypatch.setattr(trial_restore, "await_outcome", lambda *_, **__: [started])
+
+    rows = restore(prod).tables.get(real_restores.TABLE, [])
+
+    assert [row["verdict"] for row in rows] == recorded
+    assert all((row["namespace"], row["name"]) == ("shop", "mysql-0") for row in rows)
