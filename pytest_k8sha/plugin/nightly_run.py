@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -16,6 +17,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--k8sha-nightly",
         action="store_true",
         help="the run is a nightly one, whose impact is fixed",
+    )
+    parser.addoption(
+        "--k8sha-trials",
+        type=Path,
+        help="the folder with the store's records of other runs and drills",
     )
 
 

@@ -42,6 +42,9 @@ from pytest_k8sha.reports.model import (
 from pytest_k8sha.reports.not_checked import prerequisites, skipped
 from pytest_k8sha.reports.problems import Problem, problems, todo_list
 from pytest_k8sha.reports.problems.problem_headline import problem_headline
+from pytest_k8sha.reports.recovery import text as recovery_text
+from pytest_k8sha.reports.recovery.standby import standby_answers
+from pytest_k8sha.reports.recovery.table import recovery_table
 from pytest_k8sha.reports.sections import user_tests
 from pytest_k8sha.reports.sections.availability import section
 from pytest_k8sha.reports.sections.fleet import fleet
@@ -212,6 +215,8 @@ def _overview(
         "headline": problem_headline(model, every),
         "not_checked": prerequisites.summary(model),
         "comparison": comparison,
+        "standbys": standby_answers(model),
+        "recovery": recovery_table(model),
         "unjudged_critical": labels.unjudged_critical(model),
         "not_evaluated": by_reason(model.with_verdict(Verdict.NOT_EVALUATED)),
     }
@@ -327,6 +332,7 @@ def _environment() -> Environment:
         parts_of=parts_of,
         plural=labels.plural,
         rank=severity_rank,
+        recovery_columns=recovery_text.COLUMNS,
         severities=SEVERITIES,
         together=together,
         unobserved=unobserved,

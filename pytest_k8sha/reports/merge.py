@@ -34,6 +34,7 @@ from pytest_k8sha.reports.model import (
     Teardown,
 )
 from pytest_k8sha.reports.ownership import owners
+from pytest_k8sha.reports.recovery.restore_log import RestoreLog, cluster_uid
 from pytest_k8sha.rules.system_checks import omitted
 
 _PATCHES = reader(Annotated[dict[str, Annotated[RehearsedPatch, Else()]], Else({})])
@@ -93,6 +94,7 @@ class _Merger:
         self.teardowns: list[Teardown] = []
         self.notes: list[str] = []
         self.drills = FailedDrills()
+        self.restores = RestoreLog()
         self.patches: dict[tuple[str, str], RehearsedPatch] = {}
         self.dependencies: dict[str, DependencyMap] = {}
         self.unread: dict[int, dict[str, dict[str, str]]] = {}
@@ -109,6 +111,7 @@ class _Merger:
                 run = self._start(line)
             self.seen[line["hash"]] = run
             self._line(line, run)
+            self.restores.add(line, run.id)
 
         problems = tuple(str(problem) for problem in record.problems)
         if not record.length:  # the run died before its first line, so its scope is unknown
@@ -190,8 +193,7 @@ class _Merger:
         if copies.is_twin(data):
             self.twins.add((id(run), name))
 
-        # Each copy has a new UID, so it is identified by that of its source.
-        uid = _text(data.get("source_uid" if copies.is_twin(data) else "uid"))
+        uid = cluster_uid(data)
         if uid:
             self.uids.setdefault(name, {})[uid] = None
         # A cluster that a run creates has a new UID each time. Without it, the results of reruns still merge.
@@ -220,7 +222,10 @@ class _Merger:
             failed_drills=self.drills.results(),
             patches=self.patches,
             dependencies=self.dependencies,
+            restores=self.restores.restores(),
         )
+        if not model.verified:
+            model.restores = [restore.from_changed_record() for restore in model.restores]
 
         selections = list(dict.fromkeys(result.selection for result in results))
         if len(selections) == 1 and selections[0]:

@@ -34,6 +34,7 @@ from pytest_k8sha.rules.catalogue import Cause  # noqa: TC001 - `fields.read` ev
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.graph import DependencyMap
     from pytest_k8sha.reports.ownership.owners import Owners
+    from pytest_k8sha.reports.recovery.rows import RestoreRow
 
 SEVERITIES = ("critical", "high", "medium", "low", "")
 """Worst first. Tests that are not checks have no severity, and come last."""
@@ -410,6 +411,8 @@ class ReportModel:
     """By the ids of the run and of the problem."""
     dependencies: dict[str, DependencyMap] = field(default_factory=dict, kw_only=True)
     """The dependency map of each cluster that has one."""
+    restores: list[RestoreRow] = field(default_factory=list, kw_only=True)
+    """The real restores that the checks and drills of the records made, oldest first."""
 
     @property
     def left_out(self) -> int:

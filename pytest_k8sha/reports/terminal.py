@@ -33,6 +33,10 @@ from pytest_k8sha.reports.overview.priorities import ENTRY, ESSENTIAL, EXPLANATI
 from pytest_k8sha.reports.problems import Problem, TodoItem, problems, todo_list
 from pytest_k8sha.reports.problems.problem_headline import count_and_place, problem_headline
 from pytest_k8sha.reports.problems.problem_lookup import is_listed, requested_checks
+from pytest_k8sha.reports.recovery import standby_text
+from pytest_k8sha.reports.recovery import text as recovery_text
+from pytest_k8sha.reports.recovery.standby import standby_answers
+from pytest_k8sha.reports.recovery.table import recovery_table
 from pytest_k8sha.reports.screen import ScreenSection, cut, fit, rows
 from pytest_k8sha.reports.totals import Totals
 from pytest_k8sha.reports.whatif import answer, answer_text
@@ -154,6 +158,8 @@ class Overview:
         lines += _longest(answer_text.parts(model, ESSENTIAL, self.arguments))
         lines += _longest(self._entries().parts(self._items))
         lines.append("")
+        lines += standby_text.details(standby_answers(model))
+        lines += recovery_text.details(recovery_table(model))
         lines += outages(model)
         lines += gaps.details(model)
         lines += map(one_line, last)
@@ -172,6 +178,14 @@ class Overview:
     @cached_property
     def _items(self) -> list[TodoItem]:
         return todo_list(self._problems)
+
+    @cached_property
+    def _recovery(self) -> list[ScreenSection]:
+        """What the loss of the cluster would cost. It stands above the entries, so that it never scrolls them away."""
+        return [
+            standby_text.section(standby_answers(self.model)),
+            recovery_text.section(recovery_table(self.model)),
+        ]
 
     @cached_property
     def _is_whatif(self) -> bool:
@@ -213,6 +227,7 @@ class Overview:
         incomplete = ScreenSection([(ESSENTIAL, self._footer(shown).lines_above_list())])
         parts = [*self._heading(), incomplete, *self._notices(only_errors=only_errors)]
         parts += self._missing_backup_tool(shown)
+        parts += self._recovery
         if shown:
             parts.append(ScreenSection([(EXPLANATION, [""])]))
         return [*parts, *self._entries().parts(shown), outages_part(self.model)]
@@ -236,6 +251,7 @@ class Overview:
         """Returns the answers of a what-if run, which take the place of the to-do list."""
         parts = [status(f"{self._headline()}.")]
         parts += answer_text.parts(self.model, ENTRY, self.arguments)
+        parts += self._recovery
         parts.append(ScreenSection([(EXPLANATION, [""])]))
         if self.model.open_failures:
             parts.append(

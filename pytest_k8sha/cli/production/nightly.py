@@ -25,6 +25,7 @@ from pytest_k8sha.cli.checks.run_outcome import OTHER_ROWS
 from pytest_k8sha.cli.results import recorded_run
 from pytest_k8sha.core import clock, temporary
 from pytest_k8sha.core.errors import EnvironmentFailure, ProgramFailed, UsageError, write_errors
+from pytest_k8sha.core.limits import LimitExceeded
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.runtime.pytest_command import k8sha_options
 from pytest_k8sha.core.settings import Settings
@@ -199,6 +200,8 @@ def nightly(
             plugin_options += ["--k8sha-whatif", "--k8sha-rehearse-patches"]
 
         checks = check_selection.select(selection, skip=options.split(skip))
+        if index < shards:
+            plugin_options += k8sha_options(trials=_trials(records, stack))
         names, observer = _observer(cluster, fleet, checks, timeout, plugin_options)
         accepted = options.read_exceptions(exceptions)
         tonight = _night(records, night or f"{clock.wall():%Y%m%d-%H%M%S}", names, shards)
@@ -286,6 +289,19 @@ def _check_listen_address(address: str) -> None:
     match = re.fullmatch(r"[^:]*:(\d+)", address)
     if not match or int(match[1]) > 65535:
         raise UsageError("--listen takes [HOST]:PORT", value=address, remedy="e.g. :9464")
+
+
+def _trials(records: str, stack: ExitStack) -> Path | None:
+    """Returns a folder with the trials of the store, which exists until ``stack`` closes. None if there are none."""
+    from pytest_k8sha.reports.nightly.history import fetch_trials
+    from pytest_k8sha.reports.nightly.store import open_store
+
+    try:
+        trials = fetch_trials(open_store(records), stack.enter_context(temporary.folder()))
+    except (EnvironmentFailure, LimitExceeded, OSError) as error:
+        console.note(f"warning: the real restores in the store's trials/ are not shown: {error}")
+        return None
+    return trials.absolute() if trials else None
 
 
 def _observer(
@@ -467,12 +483,15 @@ def _show(outcome: NightOutcome, out: Path, arguments: str, *, details: bool) ->
     """
     from pytest_k8sha.reports import summary, terminal
     from pytest_k8sha.reports.nightly import message
+    from pytest_k8sha.reports.recovery import text as recovery_text
+    from pytest_k8sha.reports.recovery.table import recovery_table
 
     report = [] if outcome.errors else [f"report: {out / 'index.html'}"]
     if details or outcome.errors:
         accepted = summary.accepted(outcome.exceptions) if outcome.exceptions else []
         lines = [*summary.lines(outcome.model, 0), *outcome.model.notes, *accepted, *report]
-        lines += ["", message.title(outcome), *message.lines(outcome)]
+        lines += ["", *recovery_text.details(recovery_table(outcome.model))]
+        lines += [message.title(outcome), *message.lines(outcome)]
     else:
         lines = message.screen(outcome, arguments, report, terminal.ROWS - OTHER_ROWS)
 

@@ -29,15 +29,18 @@ def summary(junit: Path) -> None:
             if tests
             else ""
         )
-        tests = f"\n{results.code_block(overview)}\n{folded}"
+        tests = f"\n{overview}\n{folded}"
 
     console.say(f"{heading}\n{tests}".rstrip())
 
 
 def _overview(folder: Path) -> list[str]:
-    """Returns the terminal result of the run in a folder, or nothing if it has no results that can be read."""
+    """Returns the result of the run in a folder as Markdown, or nothing if it has no results that can be read."""
     from pytest_k8sha.reports import load
     from pytest_k8sha.reports.exceptions import apply
+    from pytest_k8sha.reports.formats.junit import code_block
+    from pytest_k8sha.reports.recovery import text as recovery_text
+    from pytest_k8sha.reports.recovery.table import recovery_table
     from pytest_k8sha.reports.terminal import Overview, arguments_for
 
     records = sorted(folder.glob("record*.jsonl"))
@@ -57,6 +60,9 @@ def _overview(folder: Path) -> list[str]:
         accepted = apply(model, rules, str(path))
 
     overview = Overview(model, exceptions=accepted, arguments=arguments_for([folder]))
-    if model.results or model.missing:
-        return overview.all_lines()
-    return []
+    if not (model.results or model.missing):
+        return []
+
+    result = code_block("\n".join(overview.all_lines()))
+    recovery = recovery_text.markdown(recovery_table(model))
+    return [result, "", *recovery] if recovery else [result]

@@ -27,6 +27,7 @@ from pytest_k8sha.plugin.unusable_clusters import ATTRIBUTE
 from pytest_k8sha.rules.system_checks import omitted
 
 if TYPE_CHECKING:
+    from pytest_k8sha.plugin.recording.earlier_restores import EarlierRestores
     from pytest_k8sha.plugin.session import Session
     from pytest_k8sha.reports.findings import History
     from pytest_k8sha.reports.model import ReportModel
@@ -143,8 +144,17 @@ class Results:
         if result["verdict"] == Verdict.FAILED and self._history:
             self._history.date(result, self._uids.get(result["cluster"], ""))
 
+        if "recovery points" in (result.get("tables") or ()):
+            self._earlier_restores.add_to(result, self._uids.get(result["cluster"], ""))
+
         self._write("result", result)
         self.session.config.hook.pytest_k8sha_result(config=self.session.config, result=result)
+
+    @cached_property
+    def _earlier_restores(self) -> EarlierRestores:
+        from pytest_k8sha.plugin.recording.earlier_restores import EarlierRestores
+
+        return EarlierRestores(self.session)
 
     @cached_property
     def _history(self) -> History | None:

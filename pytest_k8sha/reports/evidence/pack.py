@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -113,6 +113,7 @@ def make(
 
     predicate = {
         **_outcome(model, drill),
+        "restores": [asdict(restore) for restore in model.restores],
         "records": [
             {"name": d.path.name, "head": d.head, "length": d.length} for d in model.digests
         ],

@@ -49,6 +49,12 @@ class PeriodFiles:
 
         self._add_nights(summary)
         self._add_closing_checks(summary)
+        self._add_restores(summary)
+
+    def name_of(self, record: Digest) -> str:
+        """Returns the name in the pack of a record or its copy. Empty if the pack lacks it."""
+        names = (str(entry["name"]) for entry in self.records if entry["head"] == record.head)
+        return next(names, "")
 
     def _add_plan(self, summary: Summary) -> None:
         """Adds the plan and the runbooks, and the team's files that they come from."""
@@ -135,6 +141,20 @@ class PeriodFiles:
             for record in summary.closing_records(weakness):
                 if record.path not in self.names:
                     self._add_record(record, f"checks/{weakness.ended}")
+
+    def _add_restores(self, summary: Summary) -> None:
+        """Adds the records with real restores that are not in the pack yet, the newest first."""
+        for restore in reversed(summary.restores.rows):
+            record = summary.restores.records[restore]
+            if self.name_of(record):
+                continue
+
+            folder = f"restores/{_file_name(restore.run)}"
+            if self._size + record.path.stat().st_size > archive.MAX_BYTES * _SHARE_OF_RECORDS:
+                limit = limits.size_text(archive.MAX_BYTES)
+                self.omitted[folder] = f"a pack holds at most {limit}; its head is {record.head}"
+            else:
+                self._add_record(record, folder)
 
     def _add_record(self, record: RecordFile | Digest, folder: str) -> str:
         content = limits.read_bytes(record.path, limits.EVIDENCE_SIZE)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
+from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -107,6 +108,11 @@ def _shortfalls(summary: Summary) -> list[tuple[int, str, str]]:
             "service not proved on a cluster in use",
             "services not proved on a cluster in use",
         ),
+        (
+            summary.restores.still_failing,
+            "backup that failed its last restore",
+            "backups that failed their last restore",
+        ),
         (weaknesses, "weakness not closed", "weaknesses not closed"),
         (problems["open"], "open problem from nightly checks", "open problems from nightly checks"),
         (problems["accepted"], "accepted problem", "accepted problems"),
@@ -117,7 +123,7 @@ def _tone(summary: Summary, found: list[Irregularity]) -> Verdict:
     """Returns the verdict whose colour the headline has."""
     has_failed = any(entry.verdict is Verdict.FAILED for entry in summary.services)
     has_missed = any(drill.status == "missed" for drill in summary.scheduled)
-    if has_failed or has_missed or summary.damaged:
+    if has_failed or has_missed or summary.damaged or summary.restores.still_failing:
         return Verdict.FAILED
 
     has_shortfall = any(count for count, _, _ in _shortfalls(summary))
@@ -187,6 +193,7 @@ def _predicate(
         f"Evidence for {summary.period}. {_headline(summary, found)}.",
         summary.services_answer,
         summary.schedule_answer,
+        summary.restores.answer,
         summary.nights_answer,
         summary.coverage_answer,
     ]
@@ -202,6 +209,7 @@ def _predicate(
         "weaknesses": dict(Counter(entry.state for entry in summary.weaknesses)),
         "nights": {"checked": summary.nights.checked(), "total": len(summary.nights.days)},
         "irregularities": [Redactor().text(str(entry)) for entry in found],
+        "restores": [asdict(restore) for restore in summary.restores.rows],
         "records": contents.records,
         "damaged": damaged,
         "omitted": contents.omitted,

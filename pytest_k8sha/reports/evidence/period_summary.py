@@ -12,7 +12,7 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.continuity import history, readiness
 from pytest_k8sha.reports.continuity import Binder, schedule_headline, services_headline
-from pytest_k8sha.reports.evidence import nights
+from pytest_k8sha.reports.evidence import nights, period_restores
 from pytest_k8sha.reports.evidence.night_coverage import describe
 from pytest_k8sha.reports.labels import listed, plural
 from pytest_k8sha.reports.model import WORST_FIRST
@@ -30,10 +30,17 @@ if TYPE_CHECKING:
 class Summary:
     """A period as of its last day, or as of today if it has not ended."""
 
-    def __init__(self, period: Period, binder: Binder, nightly: nights.Nights) -> None:
+    def __init__(
+        self,
+        period: Period,
+        binder: Binder,
+        nightly: nights.Nights,
+        restores: period_restores.PeriodRestores | None = None,
+    ) -> None:
         self.period = period
         self.binder = binder
         self.nights = nightly
+        self.restores = restores or period_restores.PeriodRestores()
         self.day = binder.today
         self.has_ended = period.last < binder.written
 
@@ -95,7 +102,7 @@ class Summary:
 
         for run in self.cited_runs:
             damaged |= history.History(run.records).damaged
-        return damaged | self.nights.damaged
+        return self.restores.damaged | damaged | self.nights.damaged
 
     @property
     def services_answer(self) -> str:
@@ -203,8 +210,10 @@ def load(period: Period, files: Files, folders: Sequence[Path], today: date) -> 
             stores.setdefault(path.resolve(), path.parent)
 
     binder = Binder(files, history.load(folders, today, files.checks), today, period)
-    summary = Summary(period, binder, nights.load(stores.values(), period, today))
-    if not (summary.runs or summary.scheduled or summary.nights.runs or summary.damaged):
+    restores = period_restores.load(folders or [history.DEFAULT], period)
+    summary = Summary(period, binder, nights.load(stores.values(), period, today), restores)
+    has_records = summary.runs or summary.nights.runs or summary.damaged or restores.records
+    if not (has_records or summary.scheduled):
         raise UsageError(
             f"no drill was planned or run in {period}, and no night is stored",
             value=", ".join(map(str, folders)),

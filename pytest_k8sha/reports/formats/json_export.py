@@ -12,6 +12,8 @@ from pytest_k8sha.reports.fixes import fix_text
 from pytest_k8sha.reports.fixes.fix_plan import Target
 from pytest_k8sha.reports.labels import advice, headline
 from pytest_k8sha.reports.problems import Problem, TodoItem, problems, todo_list
+from pytest_k8sha.reports.recovery.standby import standby_answers
+from pytest_k8sha.reports.recovery.table import recovery_table
 from pytest_k8sha.reports.summary import worst
 from pytest_k8sha.reports.whatif.rows import tables_for_output
 
@@ -44,6 +46,14 @@ def as_json(
     data |= problems_as_json(problems(model), model)
     data["worst"] = [asdict(row) for row in worst(model, 20)]
     data["availability"] = _availability(model)
+    recovery = recovery_table(model)
+    if recovery:
+        data["recovery_points"] = recovery.as_dict()
+    standbys = standby_answers(model)
+    if standbys:
+        data["standbys"] = [answer.as_dict() for answer in standbys]
+    if model.restores:
+        data["real_restores"] = [asdict(restore) for restore in model.restores]
     data["comparison"] = _comparison(model, earlier)
     data["exceptions"] = _exceptions(exceptions) if exceptions else None
     data |= _recorded(model)

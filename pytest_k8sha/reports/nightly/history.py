@@ -87,16 +87,21 @@ def add_store(
         size += sum(path.stat().st_size for path in paths)
         sources.add_night(night, paths, f"{store.location}/nights/{night}")
 
-    _add_trials(sources, store, folder)
+    trials = fetch_trials(store, folder)
+    if trials:
+        sources.add_path(trials)
     return len(nights)
 
 
-def _add_trials(sources: Sources, store: Store, folder: Path) -> None:
-    """Adds the records of runs and drills that users have copied below ``trials/``."""
+def fetch_trials(store: Store, folder: Path) -> Path | None:
+    """Returns the folder with the runs and drills that users have copied below ``trials/``. None if there are none.
+
+    Copies remote records into ``folder``. Raises `EnvironmentFailure`.
+    """
     keys = store.list_keys("trials") if isinstance(store, SupportsListing) else []
     keys = [key for key in keys if _TRIAL_KEY.fullmatch(key) and ".." not in key.split("/")]
     if not any(key.endswith(".jsonl") for key in keys):
-        return
+        return None
 
     root = Path(store.location)
     if not isinstance(store, FolderStore):
@@ -105,7 +110,7 @@ def _add_trials(sources: Sources, store: Store, folder: Path) -> None:
             (root / key).parent.mkdir(parents=True, exist_ok=True)
             (root / key).write_bytes(store.get(key) or b"")
 
-    sources.add_path(root / "trials")
+    return root / "trials"
 
 
 def _fetch(store: Store, key: str, folder: Path) -> Path | None:

@@ -24,11 +24,12 @@ from pytest_k8sha.reports.nightly import forecasts
 from pytest_k8sha.reports.nightly.baseline import problem_ids
 from pytest_k8sha.reports.not_checked.missing_rights import missing_right, open_question
 from pytest_k8sha.reports.problems import Problem, TodoItem, problems, todo_list
+from pytest_k8sha.reports.recovery.table import recovery_table
 from pytest_k8sha.reports.screen import ScreenSection, cut, fit, listing, rows
 from pytest_k8sha.reports.terminal import Overview, reference
 
 if TYPE_CHECKING:
-    from pytest_k8sha.reports.model import Result
+    from pytest_k8sha.reports.model import ReportModel, Result
     from pytest_k8sha.reports.nightly.outcome import NightOutcome
 
 SHOWN = 4
@@ -71,6 +72,9 @@ _PROBLEM_FIELDS = (
 def notification(outcome: NightOutcome, link: str = "") -> Notification:
     """Returns the notification about the whole night, for the receivers that are not those of a team."""
     data = {**_data(outcome, outcome.new_of(), outcome.new_problems()), "lost": outcome.problems}
+    table = recovery_table(outcome.model)
+    if table:
+        data["recovery_points"] = table.totals()
     return Notification(
         "findings", title(outcome), "\n".join(lines(outcome, SHOWN)), link=link, data=data
     )
@@ -91,6 +95,7 @@ def team_notification(outcome: NightOutcome, team: str, link: str = "") -> Notif
     text = [
         *_todo(outcome, listed_problems, SHOWN, team),
         *_suggestions(outcome, f" {commands.join(_team_option(team))}", team),
+        *_recovery(outcome.of_team(team)[0]),
         _totals(outcome, team),
         *_next_steps(outcome, listed_problems, team),
     ]
@@ -203,6 +208,7 @@ def lines(outcome: NightOutcome, limit: int | None = None) -> Iterator[str]:
     yield from _suggestions(outcome, "")
     yield from _first(_without_verdict(outcome), limit, "check")
     yield from _first(_known_causes(outcome), limit, "reason")
+    yield from _recovery(outcome.model)
     yield _totals(outcome)
     if outcome.model.filter_notice:
         yield outcome.model.filter_notice
@@ -260,6 +266,12 @@ def _how_to_accept(outcome: NightOutcome, arguments: str) -> list[str]:
     if has_any:
         return [f"To accept all: k8sha accept --all --until DATE --reason TEXT{arguments}"]
     return []
+
+
+def _recovery(model: ReportModel) -> list[str]:
+    """Returns the line that counts the recovery points. Empty if the night has none."""
+    table = recovery_table(model)
+    return [_short(table.summary)] if table else []
 
 
 def _unchecked(outcome: NightOutcome) -> list[str]:

@@ -24,6 +24,7 @@ from pytest_k8sha.reports.legacy_findings import NAME
 from pytest_k8sha.reports.model import Finding, Result, Selection
 from pytest_k8sha.reports.ownership import exposure
 from pytest_k8sha.reports.ownership.owners import Owners, namespace_of, namespace_of_ref
+from pytest_k8sha.reports.recovery.team_rows import TeamRows
 from pytest_k8sha.reports.whatif import rows as whatif
 from pytest_k8sha.rules.judge import Judge
 
@@ -384,11 +385,15 @@ class Scope:
         for name, rows in result.tables.items():
             tables[name] = [row for row in rows if may_show(name, *row.values())]
         tables |= self._whatif_tables(result, hidden)
+        tables |= TeamRows(result, hidden, self._owns, self.mask).tables()
         result.tables = {name: rows for name, rows in tables.items() if rows}
 
         result.measures = tuple(measure for measure in result.measures if may_show(measure.name))
         result.timelines = tuple(t for t in result.timelines if may_show(t.get("subject", "")))
         result.diagnostics = _narrow_diagnostics(result, may_show)
+
+    def _owns(self, namespace: str, team: str) -> bool:
+        return self.selection.includes(namespace, team or self.owners.team_of(namespace))
 
     def _whatif_tables(
         self, result: Result, hidden: list[Finding]

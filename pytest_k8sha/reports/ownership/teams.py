@@ -10,6 +10,7 @@ from dataclasses import replace
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import PLATFORM, Verdict
+from pytest_k8sha.reports.fields import read
 from pytest_k8sha.reports.model import (
     ClusterView,
     Finding,
@@ -28,6 +29,7 @@ from pytest_k8sha.reports.ownership.owners import (
     namespace_of,
 )
 from pytest_k8sha.reports.ownership.team_scope import Relation, Scope
+from pytest_k8sha.reports.recovery.rows import POINTS, PointRow, RestoreRow
 
 
 def select(
@@ -139,9 +141,39 @@ def narrow(model: ReportModel, selection: Selection, *, masks_failures: bool = T
         selection=selection,
         owners=owners,
         dependencies=dependencies,
+        restores=_narrow_restores(model, results, scopes),
     )
     filtered.notes.append(filtered.filter_notice)
     return filtered
+
+
+def _narrow_restores(
+    model: ReportModel, narrowed: list[Result], scopes: dict[str, Scope]
+) -> list[RestoreRow]:
+    """Keeps the restores of data whose recovery point is shown. For data without one, the namespace decides."""
+    if not model.restores:
+        return []
+
+    shown = _data_with_points(narrowed)
+    hidden = _data_with_points(model.results) - shown
+    restores = []
+    for restore in model.restores:
+        scope = scopes.get(restore.cluster, scopes[""])
+        key = restore.cluster, restore.data
+        if key in shown or (key not in hidden and restore.namespace in scope.own_namespaces):
+            reason = scope.mask(restore.reason)
+            restores.append(replace(restore, reason=reason, backup=scope.mask(restore.backup)))
+    return restores
+
+
+def _data_with_points(results: list[Result]) -> set[tuple[str, str]]:
+    """Returns the cluster and the name of each claim and database that has a recovery point."""
+    names: set[tuple[str, str]] = set()
+    for result in results:
+        for row in result.tables.get(POINTS, ()):
+            point = read(PointRow, row)
+            names.update((result.cluster, data) for data in point.names)
+    return names
 
 
 def _mask_teardown(teardown: Teardown, scope: Scope) -> Teardown:

@@ -17,6 +17,8 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports import searches
 from pytest_k8sha.reports.model import WORST_FIRST
+from pytest_k8sha.reports.recovery.rows import TABLES as RECOVERY_TABLES
+from pytest_k8sha.reports.recovery.standby import TABLES as STANDBY_TABLES
 from pytest_k8sha.reports.whatif.rows import tables_for_output
 
 if TYPE_CHECKING:
@@ -117,15 +119,24 @@ class Shown:
 
 def drawn(results: Iterable[Result]) -> list[Shown]:
     """The tables of all results, those of failed results first, within the budget of a report."""
-    with_tables = [result for result in results if result.tables]
+    with_tables = [result for result in results if _without_own_section(result)]
     with_tables.sort(
         key=lambda result: (WORST_FIRST.index(result.verdict), result.name, result.cluster)
     )
     budget = _Budget(BUDGET, GRID_CELLS)
     return [
-        Shown(r, [_draw(name, rows, budget) for name, rows in tables_for_output(r).items()])
+        Shown(r, [_draw(name, rows, budget) for name, rows in _without_own_section(r).items()])
         for r in with_tables
     ]
+
+
+def _without_own_section(result: Result) -> dict[str, list[dict[str, Any]]]:
+    tables = tables_for_output(result)
+    return {
+        name: rows
+        for name, rows in tables.items()
+        if name not in (*RECOVERY_TABLES, *STANDBY_TABLES)
+    }
 
 
 @dataclass

@@ -11,10 +11,12 @@ from pytest_k8sha.core.durations import format_hours
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, TransportError
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.kubernetes.objects import name_of
-from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.kubernetes.owners import workload_of
+from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.core.reason_code import MissingPrerequisite, ReasonCode
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.core.wait import parallel_map
+from pytest_k8sha.disaster_recovery.backup import real_restores
 from pytest_k8sha.disaster_recovery.backup.databases import (
     comparison,
     dump_source,
@@ -159,6 +161,7 @@ def restore(
     for restoration in restorations:
         judge.findings += restoration.judge.findings
         judge.measures += restoration.judge.measures
+        real_restores.record(judge, restoration.attempts())
 
     rows = [restoration.row() for restoration in restorations if restoration.dump]
     if rows:
@@ -180,6 +183,11 @@ class _DumpRestore:
     """When the dump began, if the dump or its job says so."""
     steps: dict[str, float] = field(default_factory=dict)
     """The seconds that each finished step of the restore took."""
+    workload: ObjectRef | None = None
+    """The workload of the source database."""
+    is_compared: bool = False
+    only_database: str = ""
+    """The one database of the server that was compared, if not all were."""
     _started: float = 0.0
 
     def run(self, declared: Sequence[NamedDatabase]) -> None:
@@ -219,6 +227,33 @@ class _DumpRestore:
             "verdict": str(self.judge.conclude()[0]),
         }
 
+    def attempts(self) -> list[real_restores.RealRestore]:
+        """Returns the restore for the table of recovery points. Empty if none was attempted."""
+        verdict, reason = self.judge.conclude()
+        is_loaded = "load" in self.steps
+        # A skipped restore leaves only the finding about the age of the dump, which can pass.
+        is_skipped = not self.is_compared and verdict in {Verdict.PASSED, Verdict.NOT_EVALUATED}
+        if self.workload is None or is_skipped:
+            return []
+
+        backup = str(self.dump or "")
+        if self.only_database:
+            backup += f" (only the database {self.only_database})"
+
+        point = self.began or self.written
+        attempt = real_restores.RealRestore(
+            self.cluster.name,
+            self.workload,
+            verdict,
+            "dump",
+            backup=backup,
+            reason="" if verdict is Verdict.PASSED else reason,
+            recovered_to=point if is_loaded else None,
+            rpo=max(0.0, self.now - point) if is_loaded else None,
+            duration=sum(self.steps.values()) if is_loaded else None,
+        )
+        return [attempt]
+
     def _restore_and_compare(self, declared: Sequence[NamedDatabase]) -> None:
         cluster = self.cluster
         plan = self.plan
@@ -229,6 +264,8 @@ class _DumpRestore:
         database = self._source_database(cronjob, declared)
         primary = operators.await_primary(database)
         member = cluster.resource("v1", "Pod").get(primary, plan.namespace)
+        owner = workload_of(member)
+        self.workload = ObjectRef(owner.kind, owner.name, plan.namespace)
         self._started = clock.now()
         claim = "" if plan.bucket else plan.claim
         timeout = max(plan.takes, self.rto + 1)
@@ -253,6 +290,7 @@ class _DumpRestore:
             source = database.table_digests(server, pod.plan, None, scratch=False)
             restored = database.table_digests(pod.server, pod.plan, source, scratch=True)
 
+        self.only_database = pod.plan.only_database
         if pod.plan.only_database != plan.only_database:
             only = f"the dump holds one database, which was compared with {pod.plan.database}"
             self.judge.skipped(_subject(self.plan, ": other databases"), only)
@@ -265,6 +303,7 @@ class _DumpRestore:
         # If the start of the dump is unknown, assume that it took as long as the plan allows.
         cutoff = (self.began or self.written - plan.takes) - MARGIN
         report_tables(self.judge, plan, source, restored, cutoff)
+        self.is_compared = True
 
     def _source_database(
         self, cronjob: Object, declared: Sequence[NamedDatabase]

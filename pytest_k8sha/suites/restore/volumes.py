@@ -8,16 +8,18 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.finding import Subject
+from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.reason_code import MissingPrerequisite, ReasonCode
 from pytest_k8sha.core.registry import ExtensionPoint
-from pytest_k8sha.disaster_recovery.backup import helper_pod
+from pytest_k8sha.disaster_recovery.backup import helper_pod, real_restores
 from pytest_k8sha.disaster_recovery.backup.volumes import file_digests
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.suites.restore.controls import RESTORE
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.backup.plan import Plan, VolumePlan
     from pytest_k8sha.rules.judge import Judge
 
@@ -86,18 +88,31 @@ def restored(judge: Judge, cluster: Cluster, plans: Sequence[VolumePlan]) -> Non
         claim = ObjectRef("PersistentVolumeClaim", plan.restored, plan.namespace)
         subject = Subject(f"claim {plan.namespace}/{plan.restored}", claim)
         try:
-            backup_time = _backup_time(cluster, plan)
+            copy = cluster.resource("v1", claim.kind).get(plan.restored, plan.namespace)
+            backup_time = _backup_time(cluster, plan, copy)
             before, restored_tree, after = _read_claims(cluster, plan)
         except K8shaError as error:
             judge.inconclusive(subject, str(error))
             continue
         compare(judge, subject, plan, before, restored_tree, after, backup_time)
 
+        comparison = judge.findings[-1]
+        restore = real_restores.RealRestore(
+            cluster.name,
+            ObjectRef(claim.kind, plan.claim, plan.namespace),
+            comparison.verdict,
+            f"the restored claim {plan.restored}",
+            reason="" if comparison.is_passed else comparison.seen,
+            recovered_to=backup_time,
+            # The user restored it, perhaps long before this comparison.
+            time=seconds_or_zero(copy["metadata"].get("creationTimestamp")),
+        )
+        real_restores.record(judge, [restore])
 
-def _backup_time(cluster: Cluster, plan: VolumePlan) -> float | None:
+
+def _backup_time(cluster: Cluster, plan: VolumePlan, claim: Object) -> float | None:
     """Returns when the backup of a restored claim was taken, in seconds since the epoch, or None if that is unknown.
     Raises `Inconclusive` if the claim was not restored from a backup."""
-    claim = cluster.resource("v1", "PersistentVolumeClaim").get(plan.restored, plan.namespace)
     source = claim["spec"].get("dataSource") or {}
     if (source.get("kind"), source.get("name")) == ("PersistentVolumeClaim", plan.claim):
         problem = f"it is a clone of {plan.claim} itself, so it proves nothing about the backups"

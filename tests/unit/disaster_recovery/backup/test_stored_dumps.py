@@ -14,7 +14,7 @@ import pytest
 
 from pytest_k8sha.clusters.kube.streaming.execute import ExecResult
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.disaster_recovery.backup.databases import (
     dump_source,
@@ -334,3 +334,21 @@ def test_the_scratch_server_has_the_image_volumes_of_the_source() -> None:
         for mount in spec["containers"][0]["volumeMounts"]
     ]
     assert (mounted[1:], len(by_name)) == ([("/extensions/pgvector", image)], 2)
+
+
+@pytest.mark.parametrize(
+    ("is_compared", "is_fresh", "expected"),
+    [(True, True, ["passed"]), (True, False, ["failed"]), (False, True, [])],
+)
+def test_only_a_compared_dump_is_a_passed_real_restore(
+    is_compared: bool, is_fresh: bool, expected: list[str]
+) -> None:
+    cluster: Any = SimpleNamespace(name="east")
+    workload = ObjectRef("StatefulSet", "db", "shop")
+    trial = stored_dumps._DumpRestore(
+        Judge(), cluster, plan(), 60, workload=workload, is_compared=is_compared
+    )
+
+    trial.judge.that(is_fresh, "age", "it is a day old")
+
+    assert [attempt.verdict for attempt in trial.attempts()] == expected

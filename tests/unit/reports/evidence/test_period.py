@@ -28,6 +28,7 @@ from pytest_k8sha.reports.formats import pdf
 from pytest_k8sha.reports.nightly import store
 from tests.unit import history_sample, year_sample
 from tests.unit.reports.evidence.command import k8sha
+from tests.unit.reports.recovery import samples
 from tests.unit.year_sample import (
     IN_USE,
     TEST_CLUSTER,
@@ -516,3 +517,36 @@ def test_the_headline_of_the_plan_has_what_its_tables_have() -> None:
     headline = k8sha("bcp render --year 2025").splitlines()[0]
     assert "1 missed" in headline
     assert "No result is from a cluster in use" in headline
+
+
+def test_the_real_restores_of_the_period_are_attested_with_their_records() -> None:
+    """A copy of a record counts once, and a restore of another year not at all."""
+    passed = samples.restored(samples.restore(days_ago=100))
+    samples.write_run(Path("suite"), passed)
+    shutil.copytree("suite", "trials/suite")
+    samples.write_run(Path("later"), samples.restored(samples.restore()))
+
+    (restore,) = pack()["restores"]
+
+    content = archive.read(PACK)
+    assert (restore["name"], restore["rpo"], restore["duration"]) == ("pg", 42, 17)
+    assert "restores/suite/record.jsonl" in content
+    assert restore["recovered_to"].encode() in content["report.html"]
+
+
+def test_a_failed_restore_is_a_shortfall_of_the_period() -> None:
+    samples.write_run(Path("first"), samples.restored(samples.restore(days_ago=100)))
+    samples.write_run(Path("second"), samples.restored(samples.restore("failed", days_ago=90)))
+
+    assert summary().restores.still_failing == 1
+
+
+@pytest.mark.parametrize("source", ["run", "drill"])
+def test_the_pack_of_one_record_has_its_real_restores(source: str) -> None:
+    samples.write_run(Path("run"), samples.restored(samples.restore()))
+    samples.write_drill(Path("drill"), samples.restore())
+
+    k8sha(f"evidence pack {source} --key key -o {PACK} --no-pdf")
+
+    (restore,) = json.loads(k8sha(f"verify {PACK} --key pub --json"))["predicate"]["restores"]
+    assert restore["recovered_to"].encode() in archive.read(PACK)["report.html"]

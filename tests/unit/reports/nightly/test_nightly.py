@@ -27,6 +27,7 @@ from pytest_k8sha.disaster_recovery.failover.http_server import Request, Respons
 from pytest_k8sha.reports.formats import exports, junit
 from pytest_k8sha.reports.nightly import metrics
 from tests.beside import served
+from tests.unit.reports.recovery import samples
 from tests.unit.reports.test_exposure import OWNERS, lab_may, owned_by_lab
 from tests.unit.reports.test_findings import NEW, NO_BUDGET, WEB
 from tests.unit.reports.test_findings import failed as failed_check
@@ -400,3 +401,12 @@ def test_a_team_is_notified_once_that_another_can_read_its_secrets(site: Site) -
     for text in (json.dumps(body), (NIGHTS / "n2" / "teams" / "shop" / "index.html").read_text()):
         assert ("secrets-exposed" in text, "ann-of-lab" in text) == (True, False)
     assert "secrets-exposed" not in json.dumps(site.hook.bodies)
+
+
+def test_the_message_counts_the_recovery_points(site: Site) -> None:
+    points = samples.coverage(samples.point(), samples.database(status="unknown"))
+
+    done = site.night([failed(WEB), points])
+
+    assert "shop/pg" in done.output
+    assert "1 unknown, 1 backed up" in site.hook.bodies[0]["text"]
