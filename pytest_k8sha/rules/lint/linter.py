@@ -6,6 +6,7 @@
    reports what the API server would reject.
 2. `applied_sets` divides the objects into sets that are deployed together.
 3. Each set gets the checks that also run on a cluster (`rules`), and the linter's own rules (`rule_runner`).
+   The rules about a whole repository follow.
 4. `origins` moves the findings about rendered manifests to their templates.
 5. Comments such as ``# k8sha: allow LNT-003`` suppress findings.
 """
@@ -175,6 +176,10 @@ def lint(texts: Texts, *, namespace: str = "", strict: bool = False) -> Result:
                 findings.append(replace(finding, has_broken_cause=True))
             else:
                 findings.append(finding)
+
+    for entry in inputs.rules:
+        for rule in entry.repositories:
+            findings += rule(texts, result.unknown)
 
     findings = origins.in_sources(texts.texts, findings, result.skipped)
     result.renderings = refusals.judge(texts.renderings)

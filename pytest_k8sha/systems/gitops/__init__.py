@@ -41,6 +41,7 @@ SYSTEM = System(
             ],
         ),
         Lazy("DeploymentTool", ".deployment_tools:DEPLOYMENT_TOOLS"),
+        Lazy("LintRules", ".lint_rules:LINT_RULES"),
         LintSupport(release_kinds=Lazy.part(".releases:RELEASE_KINDS")),
     ],
 )

@@ -154,6 +154,11 @@ def _flux_has(obj: Mapping[str, Any], *settings: str) -> bool:
     return any(f"{_KUSTOMIZE}/{setting}" in entries for setting in settings)
 
 
+def flux_ignores(manifest: Mapping[str, Any]) -> bool:
+    """Whether a Kustomization never applies a manifest."""
+    return _flux_has(manifest, *_FLUX_IGNORES)
+
+
 def _flux_source(obj: Mapping[str, Any]) -> str:
     """Names the HelmRelease or Kustomization that manages an object; empty if there is none."""
     labels = labels_of(obj)

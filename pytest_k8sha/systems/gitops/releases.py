@@ -18,7 +18,7 @@ BOOTSTRAP = "flux-system"
 """The GitRepository that ``flux bootstrap`` creates for the repository itself."""
 
 
-def _kustomization(obj: dict[str, Any], objects: Objects) -> Release:
+def of_kustomization(obj: dict[str, Any], objects: Objects) -> Release:
     """Returns what a Kustomization of Flux deploys, with the variables that it substitutes."""
     spec = obj["spec"]
     variables = None
@@ -37,7 +37,7 @@ def _kustomization(obj: dict[str, Any], objects: Objects) -> Release:
     return Release(path, namespace, overlay=overlay, variables=variables)
 
 
-def _helm_release(obj: dict[str, Any], objects: Objects) -> Release:
+def of_helm_release(obj: dict[str, Any], objects: Objects) -> Release:
     """Returns what a HelmRelease deploys. It has a path only if its chart is in this repository."""
     spec = obj["spec"]
     name = obj["metadata"]["name"]
@@ -76,16 +76,24 @@ def _parse_values(text: str | None) -> list[Any]:
 def _application(obj: dict[str, Any], _: Objects) -> Release:
     """Returns what an Application deploys. Only follows a single source with options that `Release` has."""
     source = obj["spec"].get("source") or {}
+    release = of_source(obj, source)
+
+    options = {
+        name for tool in ("helm", "kustomize", "directory") for name in source.get(tool) or {}
+    }
+    supported = {"releaseName", "valueFiles", "values", "valuesObject", "recurse", *release.overlay}
+    if release.path == "." or "plugin" in source or options - supported:
+        return Release(namespace=release.namespace)
+    return release
+
+
+def of_source(obj: dict[str, Any], source: dict[str, Any]) -> Release:
+    """Returns what one source of an Application deploys, without the options that `Release` does not have."""
     namespace = str(obj["spec"]["destination"].get("namespace") or "")
     helm = source.get("helm") or {}
-    kustomize = source.get("kustomize") or {}
     directory = source.get("directory") or {}
-
-    overlay = _overlay(kustomize, "replicas")
+    overlay = _overlay(source.get("kustomize") or {}, "replicas")
     path = posixpath.normpath(source.get("path") or ".")
-    supported = {"releaseName", "valueFiles", "values", "valuesObject", "recurse", *overlay}
-    if path == "." or "plugin" in source or {*helm, *kustomize, *directory} - supported:
-        return Release(namespace=namespace)
 
     inline = _parse_values(helm.get("values"))
     if "valuesObject" in helm:
@@ -164,8 +172,8 @@ def _origin_in_artifact(name: str, path: str, objects: Objects) -> str | None:
 
 
 RELEASE_KINDS = [
-    LocalReleaseKind("helm.toolkit.fluxcd.io", "HelmRelease", _helm_release),
-    LocalReleaseKind("kustomize.toolkit.fluxcd.io", "Kustomization", _kustomization),
+    LocalReleaseKind("helm.toolkit.fluxcd.io", "HelmRelease", of_helm_release),
+    LocalReleaseKind("kustomize.toolkit.fluxcd.io", "Kustomization", of_kustomization),
     LocalReleaseKind("argoproj.io", "Application", _application),
     ReleaseKind("argoproj.io", "ApplicationSet"),
 ]

@@ -16,6 +16,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.lint.containers.pods import Container, Scope
     from pytest_k8sha.rules.lint.declarations import Declaration, Source
+    from pytest_k8sha.rules.lint.engine.finding import LintFinding
+    from pytest_k8sha.rules.lint.sources.files import Texts
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -95,6 +97,10 @@ class LintRules:
     )
     """Rules by the API group and kind of their objects. The fields of a custom resource may have any type."""
     declarations: Sequence[Declaration] = field(default=(), compare=False)
+    repositories: Sequence[
+        Callable[[Texts, list[tuple[str, str, str]]], Iterable[LintFinding]]
+    ] = ()
+    """Rules that get the whole input, and a list for the rule, subject and reason of what they cannot evaluate."""
 
     @staticmethod
     def of(*sources: Source, images: Sequence[Image] = (), **fields: Any) -> LintRules:
@@ -143,7 +149,7 @@ def terms_of(system: System) -> list[str]:
 
 def rules_for(texts: Iterable[str]) -> list[LintRules]:
     """Returns the rules that may apply to the texts. Importing all of them takes longer than linting a small file, so a
-    system with terms is left out unless a text contains one. Such a system can have only `LintRules.objects`."""
+    system with terms is left out unless a text contains one. Such a system has no images or programs."""
     unseen = {term for system in systems() for term in terms_of(system)}
     for text in map(str.lower, texts):
         unseen = {term for term in unseen if term not in text}

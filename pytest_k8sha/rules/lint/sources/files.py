@@ -62,6 +62,8 @@ class Texts:
     skipped: list[Skipped] = field(default_factory=list)
     complete: bool = True
     renderings: list[roots.Rendering] = field(default_factory=list)
+    arguments: list[Path] = field(default_factory=list)
+    """The files and folders that the user named."""
 
 
 def read(paths: Iterable[Path], stdin: bytes | IO[bytes] = b"", *, test_data: bool = True) -> Texts:
@@ -77,9 +79,9 @@ def read(paths: Iterable[Path], stdin: bytes | IO[bytes] = b"", *, test_data: bo
 
     sources = unrendered.find(files, explicit)
     plain = [file for file in files if file not in sources.files and file not in explicit]
-    arguments = list(dict.fromkeys(files.values()))
+    result.arguments = list(dict.fromkeys(files.values()))
     already_read: set[str] = set()
-    for group in roots.groups(sources.roots, plain, arguments):
+    for group in roots.groups(sources.roots, plain, result.arguments):
         already_read.update(str(path) for path in group.inputs)
         for rendering in group.renderings:
             _add_rendering(result, group, rendering)

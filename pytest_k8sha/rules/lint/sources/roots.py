@@ -71,15 +71,7 @@ class Rendering:
         """Its manifests, with the variables of its release substituted."""
         if self.output is None:
             return "\n---\n".join(text_of(file) for file in self.package.manifests)
-        return _VARIABLE.sub(self._value_of, self.output.result().text)
-
-    def _value_of(self, variable: re.Match[str]) -> str:
-        """Returns the text for one variable. A variable that the release does not define stays as it is."""
-        name, default = variable.groups()
-        values = self.release.variables or {}
-        if name not in values:
-            return variable[0]
-        return values[name] or default or ""
+        return substituted(self.output.result().text, self.release)
 
     @cached_property
     def _by_kind(self) -> dict[str, list[str]]:
@@ -221,7 +213,7 @@ class _Repository:
                 key = repr((release, release.variables))
                 if key not in started:
                     started.add(key)
-                    package, completed = _package(folder, release)
+                    package, completed = package_of(folder, release)
                     group.renderings.append(self.start(package, folder, completed))
 
         if any(first.package.inputs <= other.package.inputs for other in group.renderings[1:]):
@@ -230,15 +222,32 @@ class _Repository:
 
     def _folder(self, near: Path, path: str | None) -> Path | None:
         """Returns the folder that a path names, from the outermost folder that can be the root of the repository."""
-        above = [real_path(near), *real_path(near).parents]
-        tops = [top for top in above if os.path.lexists(top / ".git")][:1]
-        tops = tops or [top for top in reversed(above) if any(map(top.is_relative_to, self.tops))]
         if path is not None:
-            for top in tops:
+            for top in possible_tops(near, self.tops):
                 folder = joined(top, f"./{path}")
                 if os.path.isdir(folder) and real_path(folder).is_relative_to(top):  # noqa: PTH112 - never raises
                     return joined(near, os.path.relpath(folder, real_path(near)))
         return None
+
+
+def possible_tops(near: Path, limits: Sequence[Path]) -> list[Path]:
+    """Returns the root of the Git repository of a path, or else its ancestors within ``limits``, outermost first."""
+    above = [real_path(near), *real_path(near).parents]
+    tops = [top for top in above if os.path.lexists(top / ".git")][:1]
+    return tops or [top for top in reversed(above) if any(map(top.is_relative_to, limits))]
+
+
+def substituted(text: str, release: Release) -> str:
+    """Substitutes the variables of a release. A variable that it does not define stays as it is."""
+    values = release.variables or {}
+
+    def value_of(variable: re.Match[str]) -> str:
+        name, default = variable.groups()
+        if name not in values:
+            return variable[0]
+        return values[name] or default or ""
+
+    return _VARIABLE.sub(value_of, text)
 
 
 def _releases(rendering: Rendering, group: Group) -> Iterator[tuple[tuple[str, str], Release]]:
@@ -267,7 +276,7 @@ def _releases(rendering: Rendering, group: Group) -> Iterator[tuple[tuple[str, s
             yield (kind.kind, name), release
 
 
-def _package(folder: Path, release: Release) -> tuple[Package, Release]:
+def package_of(folder: Path, release: Release) -> tuple[Package, Release]:
     """Returns the package of a release. A folder without a kustomization file gets one that lists its manifests."""
     package = next(Package.of(folder), None)
     overlay = dict(release.overlay)

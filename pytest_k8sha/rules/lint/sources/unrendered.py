@@ -172,7 +172,7 @@ class Package:
             is_inline = "\n" in name or name.startswith("{")  # a patch or a plugin, and not a path
             if is_inline:
                 self._add_plugins(file, name if key in _PLUGINS else "")
-            elif _REMOTE.search(name):
+            elif is_remote(name):
                 self.obstacle = "includes something remote"
             else:
                 self._add_path(file, key, name)
@@ -383,6 +383,11 @@ def _references(key: str, value: Any) -> Iterator[tuple[str, str]]:
             yield from _references(key, member)
     elif isinstance(value, str) and value:
         yield key, value.split("=", 1)[-1] if key == "files" else value
+
+
+def is_remote(name: str) -> bool:
+    """Whether kustomize would fetch an entry of a kustomization."""
+    return bool(_REMOTE.search(name))
 
 
 def may_be_added_later(path: Path) -> bool:

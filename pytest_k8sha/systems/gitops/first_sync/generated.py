@@ -1,0 +1,69 @@
+"""The Secrets that operators generate from custom resources, and what they need for that."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.systems.gitops.first_sync.model import Key, Resource
+
+_EXTERNAL_SECRET = ("external-secrets.io", "ExternalSecret")
+_CERTIFICATE = ("cert-manager.io", "Certificate")
+_DATABASE = ("postgresql.cnpg.io", "Cluster")
+_STORES = (("external-secrets.io", "SecretStore"), ("external-secrets.io", "ClusterSecretStore"))
+_ISSUERS = (("cert-manager.io", "Issuer"), ("cert-manager.io", "ClusterIssuer"))
+
+_SECRET_NAMES = {
+    _EXTERNAL_SECRET: "spec.target.name",
+    _CERTIFICATE: "spec.secretName",
+    ("bitnami.com", "SealedSecret"): "metadata.name",
+    ("onepassword.com", "OnePasswordItem"): "metadata.name",
+    ("secrets.hashicorp.com", "VaultStaticSecret"): "spec.destination.name",
+    ("kafka.strimzi.io", "KafkaUser"): "metadata.name",
+}
+"""The field that names the Secret. Without it, the Secret has the name of the resource."""
+
+_SOURCES = {
+    _EXTERNAL_SECRET: ("spec.secretStoreRef", "SecretStore"),
+    _CERTIFICATE: ("spec.issuerRef", "Issuer"),
+}
+"""The field that refers to the source of the data, with its default kind."""
+
+KINDS = (*_SECRET_NAMES, _DATABASE, *_STORES, *_ISSUERS)
+
+
+def secrets_of(resource: Resource) -> Iterator[Key]:
+    """Yields the Secrets that exist once a resource is healthy."""
+    key = resource.key
+    if resource.kind == _DATABASE and not resource.text("spec.bootstrap.initdb.secret"):
+        yield Key("", "Secret", key.namespace, f"{key.name}-app")
+
+    path = _SECRET_NAMES.get(resource.kind)
+    if path and resource.text("spec.target.creationPolicy") not in {"Merge", "None"}:
+        yield Key("", "Secret", key.namespace, resource.text(path) or key.name)
+
+
+def inputs_of(resource: Resource) -> Iterator[Key]:
+    """Yields the store or the issuer of a resource, or the Secrets of a store or an issuer."""
+    key = resource.key
+    if resource.kind in _SOURCES:
+        path, default_kind = _SOURCES[resource.kind]
+        group = resource.text(f"{path}.group") or key.group
+        kind = resource.text(f"{path}.kind") or default_kind
+        yield Key.of(group, kind, key.namespace, resource.text(f"{path}.name"))
+    elif resource.kind in _STORES:
+        yield from _credentials(value_at(resource.obj, "spec.provider"), key.namespace)
+    elif resource.text("spec.ca.secretName"):
+        yield Key("", "Secret", key.namespace, resource.text("spec.ca.secretName"))
+
+
+def _credentials(settings: object, namespace: str) -> Iterator[Key]:
+    """Yields the Secrets in the settings of a store. Each provider has other fields, all with a name and a key."""
+    if not isinstance(settings, dict):
+        return
+
+    if {"name", "key"} <= settings.keys():
+        kind = str(settings.get("type") or "Secret")
+        yield Key("", kind, str(settings.get("namespace") or namespace), str(settings["name"]))
+    for value in settings.values():
+        yield from _credentials(value, namespace)
