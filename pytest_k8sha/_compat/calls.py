@@ -284,3 +284,8 @@ location_container = property(lambda location: location.source.container)
 location_node = property(lambda location: location.source.node)
 location_at_line = property(lambda location: location.source.at_line)
 field_path_source = property(lambda path: path)
+
+
+def check_coverage(current: Any, cluster: Any, namespaces: Any, judge: Any) -> None:
+    plan = import_module("pytest_k8sha.disaster_recovery.backup.plan").RestorePlan()
+    current(cluster, namespaces, judge, plan)

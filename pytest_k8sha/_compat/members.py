@@ -82,6 +82,7 @@ MEMBERS = {
         "Postgres.led": "await_leader",
         "Postgres.way_back": "drop_tables_undo",
     },
+    "suites.restore.coverage": {"check_coverage": ":check_coverage"},
     "suites.tenancy.fair_share.fairness": {"Sample.told": "is_conclusive"},
     "rules.judge": {
         "Judge.ok": "passed",

@@ -165,6 +165,9 @@ rules:
   resources: [bgpconfigurations, bgppeers, caliconodestatuses, felixconfigurations, globalnetworkpolicies, globalnetworksets,
     ippools, networkpolicies, networksets, tiers]
   verbs: [get, list, watch]
+- apiGroups: [route.openshift.io]
+  resources: [routes]
+  verbs: [get, list, watch]
 - apiGroups: [scheduling.kubefed.io]
   resources: [replicaschedulingpreferences]
   verbs: [get, list, watch]

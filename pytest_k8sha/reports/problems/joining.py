@@ -80,6 +80,7 @@ EXPLAINED_BY: dict[str, tuple[str, ...]] = {
     "pods-evicted": ("rejected-by-kubelet", *_NODE),
     "last-run-failed": (*_PODS_DOWN, "pods-evicted", *_NEXT_POD, "backup-job-fails"),
     "no-recent-backup": (),
+    "backup-cannot-work": (),
     "api-service-unavailable": _PODS_DOWN,
     "deletion-stuck": (
         "api-service-unavailable",

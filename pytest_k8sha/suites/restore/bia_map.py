@@ -7,8 +7,8 @@ without an entry is followed further, to the entries behind it.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import TYPE_CHECKING
+from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, TypeVar
 
 from pytest_k8sha.clusters.dependencies.graph import DependencyMap, parts_of
 from pytest_k8sha.core.grouping import grouped
@@ -19,6 +19,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.continuity.bia import Bia, Resource, Service
     from pytest_k8sha.rules.judge import Judge
 
+T = TypeVar("T")
+
 
 def compare(judge: Judge, bia: Bia, dependencies: DependencyMap) -> None:
     """Reports the calls that the file omits, and those whose target recovers later than the caller."""
@@ -26,6 +28,33 @@ def compare(judge: Judge, bia: Bia, dependencies: DependencyMap) -> None:
     _report_gaps(judge, graph)
     for service in bia.services:
         _judge_service(judge, bia, graph, service)
+
+
+def rpos(bia: Bia, dependencies: DependencyMap, names: Mapping[T, Sequence[str]]) -> dict[T, float]:
+    """Returns the RPO of each subject that has one. ``names`` are its objects, as ``Kind namespace/name``.
+
+    That is the RPO of its own entry, or else the shortest of the services that need or call it.
+    """
+    graph = _CallGraph(bia, dependencies)
+    inherited: dict[str, list[float]] = {}
+    for service in bia.services:
+        needed = [*service.dependencies]
+        needed += [each.name for each in bia.critical_resources if service.name in each.services]
+        for edge, _ in graph.calls_of(service):
+            needed += dependencies.backends.get(edge.target, ())
+        for name in needed:
+            inherited.setdefault(name, []).append(service.rpo)
+
+    result = {}
+    for subject, nodes in names.items():
+        entries = [entry for entry in map(graph.entry_of, nodes) if entry]
+        limits = [entry.rpo for entry in entries if entry.rpo is not None]
+        if not limits:
+            for name in (*nodes, *(entry.name for entry in entries)):
+                limits += inherited.get(name, ())
+        if limits:
+            result[subject] = min(limits)
+    return result
 
 
 class _CallGraph:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import NotEvaluated
@@ -12,16 +13,23 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.disaster_recovery.backup.coverage import claims as cluster_claims
 from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim, Content
+from pytest_k8sha.disaster_recovery.backup.coverage.hosts import Hosts
 from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
-from pytest_k8sha.disaster_recovery.backup.coverage.recovery_points import TABLE, recovery_points
+from pytest_k8sha.disaster_recovery.backup.coverage.recovery_points import (
+    NO_TOOL,
+    TABLE,
+    recovery_points,
+)
 from pytest_k8sha.disaster_recovery.backup.coverage.survey import survey
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import Coverage, State
+from pytest_k8sha.disaster_recovery.backup.coverage.tools import OUTSIDE, Coverage, State, Survives
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.permissions import WORKLOADS
+from pytest_k8sha.rules.permissions import WORKLOADS, of_group
 from pytest_k8sha.suites.restore.controls import BACKUP
+from pytest_k8sha.suites.restore.data_objectives import rpos_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.disaster_recovery.backup.plan import RestorePlan
     from pytest_k8sha.rules.judge import Judge
 
 _CODES = {
@@ -30,9 +38,17 @@ _CODES = {
     State.MISNAMED: "namespace-misnamed",
     State.EXCLUDED: "excluded",
     State.NOT_SELECTED: "not-selected",
+    State.BLOCKED: "backup-blocked",
+    State.IN_CLUSTER: "store-in-cluster",
+    State.EXCEEDS_RPO: "exceeds-rpo",
+}
+_MISSING = {
+    State.BLOCKED: "no working backup",
+    State.IN_CLUSTER: "no backup elsewhere",
+    State.EXCEEDS_RPO: "no backup within the RPO",
 }
 _SCHEDULE_BACKUPS = (
-    "schedule backups with a tool such as Velero, with the database's operator, or with a CronJob that dumps it. If "
+    f"schedule backups to {OUTSIDE}, with a tool such as Velero, the database's operator, or a CronJob. If "
     "the volumes are backed up outside the cluster, accept this with that reason"
 )
 
@@ -44,7 +60,7 @@ _SCHEDULE_BACKUPS = (
     impact="observe",
     why="Replicas do not bring back deleted or corrupted data. A backup reports success for what it selects, and says "
     "nothing about the rest.",
-    remedy="Include the namespace in a backup schedule that copies its volumes, or dump the database with a CronJob.",
+    remedy=f"Schedule backups of the volumes, or dumps of the database, to {OUTSIDE}.",
     controls=BACKUP,
     causes=[
         Cause("no-backup", "loss", "{object} {has|have} no backup"),
@@ -67,7 +83,34 @@ _SCHEDULE_BACKUPS = (
             "loss",
             "The backups of {object} hold no data: the volumes are neither snapshotted nor copied",
             code="no-volume-data",
-            remedy="Enable volume snapshots or file system backup for the schedule.",
+            remedy=f"Have the schedule copy the volumes to {OUTSIDE}.",
+        ),
+        Cause(
+            "backup-cannot-work",
+            "loss",
+            "The next backup of {object} cannot work",
+            code="backup-blocked",
+        ),
+        Cause(
+            "backups-inside-cluster",
+            "loss",
+            "{object} {keeps|keep} backups inside the cluster, where they are lost with it",
+            code="store-in-cluster",
+            object="cluster",
+            remedy=f"Write the backups to {OUTSIDE}.",
+        ),
+        Cause(
+            "snapshots-in-same-storage",
+            "loss",
+            "{object} {has|have} volumes whose only backups are snapshots, which are lost with their storage",
+            code="same-storage",
+            object="cluster",
+        ),
+        Cause(
+            "recovery-point-too-old",
+            "loss",
+            "The last backup of {object} is older than the RPO",
+            code="exceeds-rpo",
         ),
         Cause(
             "claims-without-backup",
@@ -84,11 +127,25 @@ _SCHEDULE_BACKUPS = (
             object="cluster",
         ),
     ],
-    reads=[*WORKLOADS, "cronjobs.batch", "jobs.batch", "replicationsources.volsync.backube"],
+    reads=[
+        *WORKLOADS,
+        *of_group("httproutes tlsroutes", "gateway.networking.k8s.io"),
+        *of_group(
+            "adminnetworkpolicies baselineadminnetworkpolicies clusternetworkpolicies",
+            "policy.networking.k8s.io",
+        ),
+        "routes.route.openshift.io",
+        "serviceaccounts",
+        "cronjobs.batch",
+        "jobs.batch",
+        "replicationsources.volsync.backube",
+    ],
     on_copy="configuration",
     needs_cluster="all claims, volumes and backup schedules",
 )
-def check_coverage(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
+def check_coverage(
+    cluster: Cluster, namespaces: list[str], judge: Judge, restore_plan: RestorePlan
+) -> None:
     """A claim passes if Velero, Longhorn, CloudNativePG, regular CSI snapshots or a backup CronJob
     [cover it](backups.md#what-has-no-backup). The check does not show that a backup restores.
     There is one finding for each workload, and one for the other claims of each namespace. Without
@@ -97,6 +154,23 @@ def check_coverage(cluster: Cluster, namespaces: list[str], judge: Judge) -> Non
     A schedule counts only with a recent success. The claim fails if there is none within the longest
     interval of the schedule plus half of that interval (at least 1 h, at most 12 h). It is skipped
     until the first backup is due, and if a rare schedule last succeeded more than 35 days ago.
+
+    A CronJob does not count if it lacks a Service, claim, ConfigMap, service account or Secret, or if
+    a network policy keeps it from its database or store. Secrets are checked if they can be listed.
+
+    A store is inside the cluster if it is a Service with pods, the address of a node, pod or load
+    balancer, the host of an Ingress or route, a claim on a disk, a `hostPath` or an `emptyDir`. It
+    counts only if its own claims have a backup outside. A claim on an outside NFS server counts.
+    A bucket survives the loss of the region only if the labels of all nodes name other regions.
+    If the place is unknown, the claim passes and says so, but is skipped if the cluster runs an
+    object store. Replication that is configured inside a store is not visible.
+
+    With a BIA, data has the RPO of the entry that names its workload, operator, Service or claim,
+    or else the shortest of the services that call it. Other data has `objectives.rpo` of the restore
+    plan, if that is set. Continuous archiving meets an RPO of five minutes or more.
+
+    A database without claims is in the table of recovery points. It has a finding only if a CronJob
+    dumps it.
 
     A claim is skipped if a tool or operator that k8sha does not read may back it up. It is
     inconclusive if the objects of a known tool cannot be listed.
@@ -107,16 +181,33 @@ def check_coverage(cluster: Cluster, namespaces: list[str], judge: Judge) -> Non
     """
     objects = ClusterObjects(cluster)
     claims = cluster_claims.read(objects, namespaces)
+    claims += cluster_claims.databases_without_claims(objects, claims, namespaces)
     if not claims:
         raise NotEvaluated("there is no PersistentVolumeClaim")
 
-    answers = survey(objects, claims)
-    judge.table(TABLE, [vars(point) for point in recovery_points(objects, claims, answers)])
+    rpos = rpos_of(cluster, claims, namespaces, restore_plan)
+    answers = survey(objects, claims, rpos)
+    judge.table(TABLE, [vars(row) for row in recovery_points(objects, claims, answers, rpos)])
 
-    findings = list(_findings(cluster.name, claims, answers))
+    judged = {
+        claim: _unless_maybe_inside(objects, answer)
+        for claim, answer in answers.items()
+        if claim.is_real or answer.schedule
+    }
+    findings = list(_findings(cluster.name, claims, judged))
     if not findings:
         raise NotEvaluated("no workload has a bound PersistentVolumeClaim")
     judge.add(findings)
+
+
+def _unless_maybe_inside(objects: ClusterObjects, answer: Coverage) -> Coverage:
+    """Keeps a backup in an unknown place from passing if that place may be the cluster's own object store."""
+    is_unplaced = answer.state is State.COVERED and answer.survives is Survives.UNKNOWN
+    if not is_unplaced or not objects.shared(Hosts).object_stores:
+        return answer
+
+    reason = f"{_with_place(answer)}, and the cluster runs an object store"
+    return replace(answer, state=State.UNKNOWN, reason=reason)
 
 
 def _findings(
@@ -127,8 +218,7 @@ def _findings(
 
     # Where some claims have backups, the others were probably forgotten. Otherwise the cause is one missing tool.
     if any(map(_is_scheduled, known)):
-        reason = "no backup tool or backup CronJob covers it"
-        known += [Coverage(c, State.NOT_SELECTED, reason, _SCHEDULE_BACKUPS) for c in without_tool]
+        known += [Coverage(c, State.NOT_SELECTED, NO_TOOL, _SCHEDULE_BACKUPS) for c in without_tool]
     elif without_tool:
         yield _no_tool(cluster, without_tool)
 
@@ -140,7 +230,8 @@ def _findings(
 def _is_scheduled(answer: Coverage) -> bool:
     """Whether something is set up to back up the claim, whatever its last result."""
     is_unconfirmed = answer.state is State.UNKNOWN and answer.schedule is not None
-    return answer.state is State.COVERED or answer.is_overdue or is_unconfirmed
+    has_run = answer.state is State.COVERED or answer.state in _MISSING
+    return has_run or answer.is_overdue or is_unconfirmed
 
 
 def _subject(claim: Claim) -> ObjectRef:
@@ -178,8 +269,14 @@ def _finding(subject: ObjectRef, answers: Sequence[Coverage]) -> Finding:
         if answer.state is State.UNKNOWN:
             return Finding.skipped(subject, answer.reason)
 
-    reasons = dict.fromkeys(answer.reason for answer in answers)
+    reasons = dict.fromkeys(map(_with_place, answers))
     return Finding.passed(subject, "; ".join(reasons))
+
+
+def _with_place(answer: Coverage) -> str:
+    if answer.store is None or answer.survives is Survives.UNKNOWN:
+        return f"{answer.reason}; whether the backups are outside the cluster is not known"
+    return f"{answer.reason}; the backups are in {answer.store.description}"
 
 
 def _failure(subject: ObjectRef, uncovered: Sequence[Coverage]) -> Finding:
@@ -189,35 +286,41 @@ def _failure(subject: ObjectRef, uncovered: Sequence[Coverage]) -> Finding:
 
     names = [answer.claim.name for answer in uncovered]
     claims = f"the claim {names[0]} has" if len(names) == 1 else f"the claims {listed(names)} have"
-    missing = "no recent backup" if lead.is_overdue else "no backup"
+    if not lead.claim.is_real:
+        claims = "the database has"
+    missing = "no recent backup" if lead.is_overdue else _MISSING.get(lead.state, "no backup")
     seen = f"{claims} {missing}: {lead.reason}"
     if excuse:
         seen += f". {excuse}"
 
-    if lead.is_overdue:
-        related, cause = lead.reported_as or (None, "")
-        return Finding.failed(
-            subject,
-            seen,
-            remedy=lead.remedy,
-            code="backup-overdue",
-            suggestion=bool(excuse),
-            related=[ObjectRef.of(related)] if related else [],
-            symptom_of=cause,
-        )
-
+    is_symptom = lead.is_overdue or lead.state is State.BLOCKED
+    related, cause = lead.reported_as if is_symptom and lead.reported_as else (None, "")
     return Finding.failed(
         subject,
         seen,
         remedy=lead.remedy,
-        code=_CODES[lead.state] if lead.claim.workload else "other-claims",
+        code=_code(lead),
         suggestion=bool(excuse),
+        related=[related] if related else [],
+        symptom_of=cause,
     )
+
+
+def _code(answer: Coverage) -> str:
+    if answer.is_overdue:
+        return "backup-overdue"
+    if answer.state is State.IN_CLUSTER and answer.store and answer.store.is_same_storage:
+        return "same-storage"
+    if answer.claim.workload or answer.state in _MISSING:
+        return _CODES[answer.state]
+    return "other-claims"
 
 
 def _excuse(answer: Coverage) -> str:
     """Says why a claim may have no backup on purpose. Empty if nothing suggests that."""
     content = answer.claim.content
+    if answer.state is State.IN_CLUSTER and answer.doubt:
+        return answer.doubt
     if content is Content.DATABASE or answer.state is State.MISNAMED:
         return ""
     if content is Content.REPLACEABLE:

@@ -3,19 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.disaster_recovery.backup.coverage.recency import recency
+from pytest_k8sha.disaster_recovery.backup.coverage.stores import stores_of
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
     RECENT,
     BackupTool,
     Coverage,
     State,
 )
-from pytest_k8sha.extension import is_being_deleted, value_at
+from pytest_k8sha.extension import is_being_deleted, name_of, value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
@@ -25,30 +27,58 @@ if TYPE_CHECKING:
 
 def _coverage(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Coverage]:
     snapshots = objects.list("snapshot.storage.k8s.io", "VolumeSnapshot")
-    times = grouped((_source(s), _taken(s)) for s in snapshots if _is_usable(s))
+    by_source = grouped((_source(s), s) for s in snapshots if _is_usable(s))
+    restored = grouped((_snapshot_of(claim), claim) for claim in claims if claim.is_bound)
 
     for claim in claims:
-        own_times = times.get((claim.namespace, claim.name), [])
-        ages = sorted(map(objects.age, own_times))
-        if not ages or ages[0] > RECENT:
-            continue
+        own = by_source.get((claim.namespace, claim.name), [])
+        # The classes of one driver may keep their snapshots in different places.
+        by_class = grouped((value_at(s, "spec.volumeSnapshotClassName") or "", s) for s in own)
+        for class_name, series in by_class.items():
+            times = list(map(_taken, series))
+            if objects.age(max(times)) > RECENT:
+                continue
 
-        # One snapshot, or several in a row, may have been taken by hand.
-        if len(ages) < 3 or ages[-1] - ages[0] <= DAY:
-            reason = "it has a recent VolumeSnapshot, which may have been taken by hand"
-            yield Coverage(claim, State.UNKNOWN, reason)
-            continue
+            answer = replace(
+                _answer(objects, claim, times),
+                saved_by="VolumeSnapshots",
+                last_success=max(times),
+                store=stores_of(objects).of_snapshot(claim, class_name),
+            )
+            copies = [c for s in series for c in restored.get((claim.namespace, name_of(s)), ())]
+            yield _with_restore(answer, copies)
 
-        # Older snapshots may have been thinned out, so only the newest ones show the interval.
-        interval = max(DAY, *(older - newer for newer, older in pairwise(ages[:3])))
-        schedule = f"@every {interval:.0f}s"
-        result = recency(objects, schedule, last_success=max(own_times), since=min(own_times))
 
-        reason = "it has VolumeSnapshots from several days"
-        if result.problem:  # the real schedule may have longer gaps, such as weekends
-            yield Coverage(claim, State.UNKNOWN, f"{reason}, but {result.problem}")
-        else:
-            yield Coverage(claim, State.COVERED, reason)
+def _answer(objects: ClusterObjects, claim: Claim, times: Sequence[str]) -> Coverage:
+    # One snapshot, or several in a row, may have been taken by hand.
+    ages = sorted(map(objects.age, times))
+    if len(ages) < 3 or ages[-1] - ages[0] <= DAY:
+        reason = "it has a recent VolumeSnapshot, which may have been taken by hand"
+        return Coverage(claim, State.UNKNOWN, reason)
+
+    # Older snapshots may have been thinned out, so only the newest ones show the interval.
+    interval = max(DAY, *(older - newer for newer, older in pairwise(ages[:3])))
+    result = recency(objects, f"@every {interval:.0f}s", last_success=max(times), since=min(times))
+
+    reason = "it has VolumeSnapshots from several days"
+    if result.problem:  # the real schedule may have longer gaps, such as weekends
+        return Coverage(claim, State.UNKNOWN, f"{reason}, but {result.problem}")
+    return Coverage(claim, State.COVERED, reason)
+
+
+def _snapshot_of(claim: Claim) -> tuple[str, str] | None:
+    """Returns the namespace and name of the snapshot from which a claim was filled."""
+    source = value_at(claim.obj, "spec.dataSource") or {}
+    return (claim.namespace, source["name"]) if source.get("kind") == "VolumeSnapshot" else None
+
+
+def _with_restore(answer: Coverage, copies: Sequence[Claim]) -> Coverage:
+    if not copies:
+        return answer
+
+    created, name = max((copy.obj["metadata"]["creationTimestamp"], copy.name) for copy in copies)
+    restored_by = f"PersistentVolumeClaim {answer.claim.namespace}/{name}"
+    return replace(answer, last_restore=created, restored_by=restored_by)
 
 
 def _source(snapshot: Object) -> tuple[str, str]:

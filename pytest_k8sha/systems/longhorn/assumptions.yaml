@@ -54,6 +54,18 @@ assumed:
     text: DefaultBackupTargetName = "default"
     at: types/types.go
     says: the BackupTarget of a volume without `backupTargetName`
+  endpoint_keys:
+    is: [AWS_ENDPOINTS, AZBLOB_ENDPOINT]
+    at: types/types.go
+    says: the keys of a BackupTarget's Secret that name the server of its bucket
+  snapshot_types:
+    is: [snap, bak]
+    at: csi/controller_server.go
+    says: the parameter `type` of a VolumeSnapshotClass; `bak`, the default, writes to the BackupTarget
+  restored:
+    is: [fromBackup, restoreInitiated, restoreRequired]
+    at: k8s/pkg/apis/longhorn/v1beta2/volume.go
+    says: a Volume has been filled from a backup once its restore is initiated and no longer required
   backup_volume:
     is: backup-volume
     at: types/types.go

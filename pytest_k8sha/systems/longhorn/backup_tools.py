@@ -2,14 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
+from urllib.parse import parse_qs
 
 from pytest_k8sha.disaster_recovery.backup.coverage.objects import REDACTED, is_redacted
+from pytest_k8sha.disaster_recovery.backup.coverage.obstacles import Obstacle, missing_secret
 from pytest_k8sha.disaster_recovery.backup.coverage.recency import recency
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import BackupTool, Coverage, State
-from pytest_k8sha.extension import name_of, value_at
+from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
+    OUTSIDE,
+    BackupTool,
+    Coverage,
+    State,
+)
+from pytest_k8sha.extension import ObjectRef, name_of, value_at
+from pytest_k8sha.systems.longhorn.backup_targets import Targets, snapshot_store, store_of
 from pytest_k8sha.systems.longhorn.recurring_jobs import (
     ENABLED,
     JOB,
@@ -44,14 +52,35 @@ def _coverage(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Cove
     if not jobs:
         return
 
-    volumes = {name_of(volume): volume for volume in objects.list(GROUP, "Volume")}
-    targets = {name_of(target): target for target in objects.list(GROUP, "BackupTarget")}
+    targets = objects.shared(Targets)
+    restores = _last_restores(targets.volumes.values())
     for claim in claims:
-        volume = volumes.get(value_at(claim.volume or {}, "spec.csi.volumeHandle"))
+        volume = targets.volume_of(claim)
         if volume is None:
             yield Coverage(claim, State.UNKNOWN, "its Longhorn Volume was not found")
-        else:
-            yield from _answers(objects, claim, volume, jobs, targets)
+            continue
+
+        target = targets.of(volume)
+        store = store_of(objects, target)
+        last_restore, restored_by = restores.get(name_of(volume), ("", ""))
+        for answer in _answers(objects, claim, volume, jobs, target):
+            yield replace(answer, store=store, last_restore=last_restore, restored_by=restored_by)
+
+
+def _last_restores(volumes: Iterable[Object]) -> dict[str, tuple[str, str]]:
+    """Returns when, and into which Volume, a backup was last restored, by the name of the Volume that it saved."""
+    restores: dict[str, tuple[str, str]] = {}
+    for volume in volumes:
+        status = volume.get("status") or {}
+        is_complete = status.get("restoreInitiated") and not status.get("restoreRequired")
+        if not is_complete or status.get("robustness") == "faulted":
+            continue
+
+        _, _, query = volume["spec"].get("fromBackup", "").partition("?")
+        restore = volume["metadata"]["creationTimestamp"], f"Longhorn Volume {name_of(volume)}"
+        for source in parse_qs(query).get("volume", ()):
+            restores[source] = max(restore, restores.get(source, restore))
+    return restores
 
 
 def _answers(
@@ -59,7 +88,7 @@ def _answers(
     claim: Claim,
     volume: Object,
     jobs: Sequence[Object],
-    targets: dict[str, Object],
+    target: Object | None,
 ) -> Iterator[Coverage]:
     own_jobs = [job for job in jobs if runs_for(job, volume)]
     if not own_jobs:
@@ -69,7 +98,6 @@ def _answers(
         )
         yield Coverage(claim, State.NOT_SELECTED, reason, remedy)
 
-    target = targets.get(volume["spec"].get("backupTargetName") or "default")
     for job in own_jobs:
         yield _answer(objects, claim, volume, job, target)
 
@@ -94,10 +122,35 @@ def _answer(
 
     reason = f"{name} backs up the volume"
     answer = Coverage(
-        claim, State.COVERED, reason, schedule=job, reported_as=(volume, NOT_BACKED_UP)
+        claim,
+        State.COVERED,
+        reason,
+        schedule=job,
+        reported_as=(volume, NOT_BACKED_UP),
+        saved_by=f"Longhorn RecurringJob {name_of(job)}",
     )
     remedy = f"correct what the BackupTarget, the volume's Backups or the pods of {name} report"
-    return result.applied_to(answer, remedy)
+    answer = result.applied_to(answer, remedy)
+
+    obstacle = _obstacle(objects, volume, target) if target and not answer.is_overdue else None
+    return obstacle.applied_to(answer) if obstacle else answer
 
 
-BACKUP_TOOLS = [BackupTool("Longhorn", _coverage, _is_longhorn_claim)]
+def _obstacle(objects: ClusterObjects, volume: Object, target: Object) -> Obstacle | None:
+    name = f"BackupTarget {name_of(target)}"
+    reported_as = ObjectRef.of(volume), NOT_BACKED_UP
+    if value_at(target, "status.available") is False:
+        remedy = f"give {name} the URL and the credentials of {OUTSIDE}, or correct what its conditions report"
+        return Obstacle(f"{name} is not available", remedy, reported_as)
+
+    namespace = target["metadata"]["namespace"]
+    secret = value_at(target, "spec.credentialSecret")
+    if secret and not is_redacted(secret) and missing_secret(objects, namespace, secret):
+        remedy = f"create Secret {namespace}/{secret} with the credentials of the store"
+        return Obstacle(f"the Secret {secret} of {name} does not exist", remedy, reported_as)
+    return None
+
+
+BACKUP_TOOLS = [
+    BackupTool("Longhorn", _coverage, _is_longhorn_claim, snapshot_store=snapshot_store)
+]

@@ -23,6 +23,7 @@ from pytest_k8sha.core import clock, yaml_io
 from pytest_k8sha.core.errors import ApiError, NotEvaluated
 from pytest_k8sha.core.model import Impact, Run, Verdict
 from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.backup.plan import RestorePlan
 from pytest_k8sha.rules import mutants, permissions
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.mutants import Mutant
@@ -97,7 +98,7 @@ class Lab:
             state, LocalProvider(), run=self.admin.run, private=self.folder, ceiling=Impact.OBSERVE
         )
         judges = {"RST-COV-001": Judge(), "RST-VEL-008": Judge(), "RST-VEL-009": Judge()}
-        check_coverage(reader, [namespace], judges["RST-COV-001"])
+        check_coverage(reader, [namespace], judges["RST-COV-001"], RestorePlan())
         with suppress(NotEvaluated, ApiError):  # its judge then has no findings
             check_scope(reader, judges["RST-VEL-008"])
             check_last_success(reader, judges["RST-VEL-009"])
@@ -322,7 +323,7 @@ def test_a_cluster_without_a_tool_has_one_finding(lab):
 
 def test_a_cluster_without_claims_is_not_evaluated(lab):
     with pytest.raises(NotEvaluated):
-        check_coverage(lab.admin, ["default"], Judge())
+        check_coverage(lab.admin, ["default"], Judge(), RestorePlan())
 
 
 def test_schedules_that_cannot_be_listed_are_inconclusive(lab):

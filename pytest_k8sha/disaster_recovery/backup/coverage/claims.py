@@ -19,6 +19,7 @@ from pytest_k8sha.core.kubernetes.ports import declared_numbers
 from pytest_k8sha.core.kubernetes.storage import claim_of
 from pytest_k8sha.core.model import Purpose
 from pytest_k8sha.rules.workloads import inventory as inventories
+from pytest_k8sha.rules.workloads import state
 from pytest_k8sha.rules.workloads.purposes import purposes
 from pytest_k8sha.rules.workloads.state import is_cache
 
@@ -37,6 +38,7 @@ _MONITORING = re.compile(
 )
 _MONITORING_NAMESPACE = re.compile(r"\b(monitoring|observability|logging|tracing)\b")
 _SCRATCH = re.compile(r"\b(caches?|te?mp|scratch)\b")
+_COPYING_KINDS = {"ReplicationSource", "ReplicationDestination", "DataUpload", "DataDownload"}
 
 
 class Content(Enum):
@@ -73,6 +75,16 @@ class Claim:
     @property
     def is_bound(self) -> bool:
         return bool(value_at(self.obj, "spec.volumeName"))
+
+    @property
+    def is_real(self) -> bool:
+        """False if it stands for a database without claims. ``obj`` is then the workload's."""
+        return self.workload is None or self.obj is not self.workload.obj
+
+    @cached_property
+    def programs(self) -> str:
+        """The programs of its workload's main containers."""
+        return " ".join(map(program_of, self.workload.default_containers)) if self.workload else ""
 
     def volume_name_in(self, pod: Object) -> str:
         """Returns the name that the claim has among the volumes of one of its pods."""
@@ -112,7 +124,29 @@ def read(objects: ClusterObjects, namespaces: Collection[str] = ()) -> list[Clai
             claim.content = Content.FILES
 
     _assign_workloads(claims, inventory)
-    return [claims[key] for key in sorted(claims)]
+    return [claims[key] for key in sorted(claims) if not _is_working_copy(claims[key])]
+
+
+def databases_without_claims(
+    objects: ClusterObjects, claims: Collection[Claim], namespaces: Collection[str] = ()
+) -> list[Claim]:
+    """Returns a stand-in for each database that has none of ``claims``, such as one with a hostPath volume."""
+    inventory = inventories.read(objects.cluster, namespaces)
+    with_claims = {claim.workload.ref for claim in claims if claim.workload}
+
+    databases = []
+    for workload in inventory.workloads:
+        declares_claims = workload.spec.get("volumeClaimTemplates") or claim_volumes(workload.pod)
+        if workload.ref in with_claims or declares_claims or not state.is_database(workload):
+            continue
+        if _content_of(workload, is_database=True) is Content.DATABASE:
+            databases.append(Claim(workload.obj, workload=workload, content=Content.DATABASE))
+    return databases
+
+
+def _is_working_copy(claim: Claim) -> bool:
+    """Whether a backup tool created a claim as its cache, or as a temporary clone."""
+    return claim.workload is None and owner_of(claim.obj).get("kind") in _COPYING_KINDS
 
 
 def _mounts(inventory: Inventory) -> Iterator[tuple[tuple[str, str], Object]]:
@@ -175,7 +209,13 @@ def _content_of(workload: Workload, *, is_database: bool) -> Content:
 
 
 def replica_key(claim: Claim) -> tuple[str, ...] | None:
-    """Returns what the claims of one database's replicas have in common. None for any other claim.
+    """Returns what the matching claims of one database's replicas have in common. None for any other claim."""
+    database = database_key(claim)
+    return (*database, claim.volume_name_in(claim.pods[0])) if database else None
+
+
+def database_key(claim: Claim) -> tuple[str, ...] | None:
+    """Returns what all claims of one running database have in common. None for any other claim.
 
     A primary and its read replicas can be separate workloads of one release.
     """
@@ -186,5 +226,4 @@ def replica_key(claim: Claim) -> tuple[str, ...] | None:
     labels = labels_of(claim.pods[0])
     release = labels.get("app.kubernetes.io/instance") or workload.name
     application = labels.get("app.kubernetes.io/name", "")
-    programs = map(program_of, workload.default_containers)
-    return (claim.namespace, release, application, claim.volume_name_in(claim.pods[0]), *programs)
+    return claim.namespace, release, application, claim.programs

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.dependencies.declared import declared_map
@@ -11,7 +12,8 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
-from pytest_k8sha.disaster_recovery.backup.coverage.claims import Content, claim_volumes
+from pytest_k8sha.disaster_recovery.backup.coverage.backup_job import BackupJob, is_object_store
+from pytest_k8sha.disaster_recovery.backup.coverage.obstacles import obstacle_of
 from pytest_k8sha.disaster_recovery.backup.coverage.recency import Recency, recency
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import BackupTool, Coverage, State
 
@@ -28,54 +30,54 @@ RESTORES = re.compile(r"restor|recover")
 """Matches names such as restore-backup. Such a job is suspended so that it never runs on a schedule."""
 BACKUP_PROGRAM = re.compile(r"back-?up|backrest|barman|borg|kopia|litestream|medusa|restic|wal-?g")
 """Matches the names of containers and images that make backups."""
-_OBJECT_STORE = re.compile(r"\bminio\b")
-"""Matches the object stores that otherwise count as databases."""
+_MIRRORS = re.compile(r"mirror|off-?site|sync|replicat|upload|rclone")
+"""Matches the names and images of jobs that may copy existing backups elsewhere."""
 _CHECKS = re.compile(r"verif|check|test|monitor|report")
 """Matches names such as verify-backup. Such a job may create a backup first, or only read one."""
 
 
 def _coverage(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Coverage]:
-    cronjobs = [job for job in objects.list("batch", "CronJob") if _makes_backups(job)]
+    all_cronjobs = objects.list("batch", "CronJob")
+    cronjobs = [obj for obj in all_cronjobs if _makes_backups(obj) or _may_mirror(obj)]
     if not cronjobs:
         return
 
     by_namespace = grouped((claim.namespace, claim) for claim in claims)
-    by_workload = grouped((str(claim.workload.ref), claim) for claim in claims if claim.workload)
     dependencies = declared_map(objects.cluster.snapshot)
-    targets = grouped((edge.caller, edge.target) for edge in dependencies.edges)
-
     for cronjob in cronjobs:
-        namespace = cronjob["metadata"]["namespace"]
-        name = f"CronJob {namespace}/{name_of(cronjob)}"
-        neighbours = by_namespace.get(namespace, [])
+        yield from _answers(objects, BackupJob(objects, cronjob, by_namespace, dependencies))
 
-        mounted_names = claim_volumes(pod_spec_of(cronjob))
-        mounted = [claim for claim in neighbours if claim.name in mounted_names]
-        called = []
-        for target in targets.get(name, []):
-            for workload in dependencies.backends.get(target, []):
-                called += by_workload.get(workload, [])
 
-        dumped = [claim for claim in called if not _stores_files(claim)]
-        answers = [_answer(claim, cronjob, name, "mounts the claim") for claim in mounted]
-        answers += [_answer(claim, cronjob, name, "connects to the workload") for claim in dumped]
+def _answers(objects: ClusterObjects, job: BackupJob) -> Iterator[Coverage]:
+    result = _recency_of(objects, job.obj)
+    if _makes_backups(job.obj):
+        answers = [_answer(claim, job, "mounts the claim") for claim in job.copied]
+        answers += [_answer(claim, job, "connects to the workload") for claim in job.dumped]
+        possible = job.possible_sources
+    else:
+        answers = []
+        possible = [] if job.store.is_in_cluster else _mirrored(job)
 
-        result = _recency_of(objects, cronjob)
-        remedy = f"read the events of {name} and the log of its last Job, and correct the cause"
-        for answer in answers:
-            yield result.applied_to(answer, remedy)
+    if not job.obj["spec"].get("suspend") and not result.is_overdue:
+        reason = f"{job.name} may back it up (its settings do not show what it copies)"
+        answers += [Coverage(claim, State.UNKNOWN, reason) for claim in possible]
 
-        if cronjob["spec"].get("suspend") or result.is_overdue:
-            continue
+    remedy = f"read the events of {job.name} and the log of its last Job, and correct the cause"
+    doubt = ""
+    if job.has_hidden_steps and not job.uploads:
+        doubt = "The job's commands are not visible, so it may also upload them"
 
-        # A server of files may be the source of the backup, or its destination.
-        candidates = [claim for claim in called if _stores_files(claim)]
-        # The address may be in a Secret, or the job may use `kubectl exec`. A claim of its own is its destination.
-        if not dumped and not any(claim.workload for claim in mounted):
-            candidates += neighbours
-        for claim in candidates:
-            reason = f"{name} may back it up, but its settings do not show what it copies"
-            yield Coverage(claim, State.UNKNOWN, reason)
+    for answer in answers:
+        located = replace(answer, saved_by=job.name, store=job.store, doubt=doubt)
+        dated = result.applied_to(located, remedy)
+        obstacle = obstacle_of(objects, job, answer.claim) if dated.state <= State.UNKNOWN else None
+        yield obstacle.applied_to(dated) if obstacle else dated
+
+
+def _mirrored(job: BackupJob) -> list[Claim]:
+    """Returns the claims with backups that a job may copy elsewhere."""
+    servers = [claim for claim in job.possible_sources if is_object_store(claim)]
+    return [*servers, *(claim for claim in job.copied if claim.workload is None)]
 
 
 def _recency_of(objects: ClusterObjects, cronjob: Object) -> Recency:
@@ -87,15 +89,10 @@ def _recency_of(objects: ClusterObjects, cronjob: Object) -> Recency:
     )
 
 
-def _stores_files(claim: Claim) -> bool:
-    """Whether a claim belongs to a file server or an object store, to which a backup job may upload its result."""
-    containers = claim.workload.default_containers if claim.workload else []
-    is_object_store = any(_OBJECT_STORE.search(program_of(c)) for c in containers)
-    return is_object_store or claim.content is Content.FILES
-
-
-def _answer(claim: Claim, cronjob: Object, name: str, relation: str) -> Coverage:
+def _answer(claim: Claim, job: BackupJob, relation: str) -> Coverage:
     """Returns the answer for a claim that a backup CronJob has access to."""
+    cronjob = job.obj
+    name = job.name
     if cronjob["spec"].get("suspend"):
         remedy = f"set spec.suspend of {name} to false"
         return Coverage(claim, State.INACTIVE, f"{name} is suspended", remedy, cronjob)
@@ -117,6 +114,11 @@ def _makes_backups(cronjob: Object) -> bool:
 
     containers = pod_spec_of(cronjob).get("containers") or []
     return bool(NAMED.search(name)) or any(map(is_backup_container, containers))
+
+
+def _may_mirror(cronjob: Object) -> bool:
+    programs = map(program_of, pod_spec_of(cronjob).get("containers") or ())
+    return bool(_MIRRORS.search(" ".join([name_of(cronjob), *programs])))
 
 
 def is_backup_container(container: Object) -> bool:

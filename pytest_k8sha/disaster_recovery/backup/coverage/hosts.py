@@ -25,7 +25,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
 
-OBJECT_STORE = re.compile(r"\b(minio|seaweedfs|garage|rustfs|versitygw|cloudserver|rest-server)\b")
+OBJECT_STORE = re.compile(
+    r"\b(minio|seaweedfs|garage|rustfs|versitygw|cloudserver|rest-server)\b(?!-(client|operator))"
+)
 """Matches the programs of servers to which backups are uploaded."""
 CLOUD_STORAGE = re.compile(
     r"(^|\.)(s3[\w.-]*\.amazonaws\.com(\.cn)?|storage\.googleapis\.com|(blob|file)\.core\.windows\.net"
@@ -79,6 +81,14 @@ class Hosts:
             return Server(host, is_inside=False)
         return Server(host, None)
 
+    def is_service(self, host: str, namespace: str) -> bool:
+        return self._dns.has_name(host, namespace)
+
+    @cached_property
+    def object_stores(self) -> list[Object]:
+        """The pods of the cluster's own object stores."""
+        return list(filter(_is_object_store, self._pods))
+
     def _exposed_at(self, host: str, port: int, depth: int) -> Server | None:
         """Returns the server for the address of a route, a load balancer, a node or a pod."""
         routed = [target for name, target in self._routes if name == host]
@@ -129,7 +139,7 @@ class Hosts:
         if _is_ip_address(host) or CLOUD_STORAGE.search(host):
             return False
 
-        stores = list(filter(_is_object_store, self._pods))
+        stores = self.object_stores
         if not stores:
             return False
         if any(kind in _UNREAD_ROUTES for _, kind in self._objects.kinds):

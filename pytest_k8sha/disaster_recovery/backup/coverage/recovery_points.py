@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
-from typing import TYPE_CHECKING, Literal
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any, Literal, get_args
 
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.disaster_recovery.backup.coverage.claims import Content
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import Coverage, State
+from pytest_k8sha.core.kubernetes.objects import group_of, value_at
+from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.disaster_recovery.backup.coverage.claims import Content, database_key
+from pytest_k8sha.disaster_recovery.backup.coverage.tools import BACKUP_TOOLS, Coverage, State
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
@@ -18,7 +20,8 @@ TABLE = "recovery points"
 """The name of the table in the record."""
 NO_TOOL = "no backup tool or backup CronJob covers it"
 
-Status = Literal["backed-up", "no-backup", "overdue", "in-cluster", "exceeds-rpo", "unknown"]
+Status = Literal["backed-up", "unknown", "exceeds-rpo", "overdue", "in-cluster", "no-backup"]
+"""From the best to the worst."""
 
 _STATUS: dict[State, Status] = {
     State.COVERED: "backed-up",
@@ -40,7 +43,7 @@ class RecoveryPoint:
     claims: str
     """The names of the claims, separated by a comma and a space."""
     content: str
-    """The name of a `Content`, in lower case."""
+    """The name of a `Content` in lower case, or ``backups`` for a claim that only receives those."""
     status: Status
     reason: str
     saved_by: str = ""
@@ -54,37 +57,92 @@ class RecoveryPoint:
     last_restore: str = ""
     restored_by: str = ""
     rpo: float | None = None
+    kind: str = ""
+    """With ``name``, the parts of ``data``."""
+    name: str = ""
+    workload_kind: str = ""
+    workload_name: str = ""
+    operator_kind: str = ""
+    operator_name: str = ""
+    created: str = ""
+    """The timestamp at which its oldest claim, or else its workload, was created."""
 
 
 def recovery_points(
-    objects: ClusterObjects, claims: Sequence[Claim], answers: Mapping[Claim, Coverage]
+    objects: ClusterObjects,
+    claims: Sequence[Claim],
+    answers: Mapping[Claim, Coverage],
+    rpos: Mapping[Claim, float],
 ) -> Iterator[RecoveryPoint]:
     """Yields a row for each database, and for each other claim. A database has the answer of its worst claim."""
-    by_data = grouped((_data_of(claim), claim) for claim in claims)
-    for data, own_claims in by_data.items():
-        own = [answers.get(c) or Coverage(c, State.NOT_SELECTED, NO_TOOL) for c in own_claims]
-        yield _row(objects, data, own)
+    stores = {answer.store for answer in answers.values() if answer.store}
+    receiving = {key for store in stores for key in store.claims}
+
+    for own_claims in grouped((_row_key(claim), claim) for claim in claims).values():
+        first = own_claims[0]
+        own = [answers.get(claim) or _without_answer(objects, claim) for claim in own_claims]
+        row = _row(objects, own, rpos)
+        if first.workload is None and (first.namespace, first.name) in receiving:
+            row = replace(row, content="backups")
+        yield row
 
 
-def _data_of(claim: Claim) -> str:
+def _without_answer(objects: ClusterObjects, claim: Claim) -> Coverage:
+    if claim.is_real:
+        return Coverage(claim, State.NOT_SELECTED, NO_TOOL)
+
+    reason = "it has no claim, and no backup CronJob connects to it"
+    if any(kind == "PodVolumeBackup" for _, kind in objects.kinds):
+        return Coverage(
+            claim, State.UNKNOWN, f"{reason}; a file system backup may copy its volumes"
+        )
+    return Coverage(claim, State.NOT_SELECTED, reason)
+
+
+def _operator_of(claim: Claim) -> Mapping[str, Any]:
+    """Returns the reference to the resource that manages a claim. A stopped database has only its claims."""
+    if claim.workload:
+        return claim.workload.operator
+
+    owner = owner_of(claim.obj)
+    group = group_of(owner)
+    return owner if group and any(tool.operator_group == group for tool in BACKUP_TOOLS) else {}
+
+
+def _kind_and_name(claim: Claim) -> tuple[str, str]:
     if claim.workload and claim.content is Content.DATABASE:
-        return str(claim.workload.ref)
-    return f"PersistentVolumeClaim {claim.namespace}/{claim.name}"
+        return claim.workload.kind, claim.workload.name
+
+    operator = {} if claim.workload else _operator_of(claim)
+    return operator.get("kind", "PersistentVolumeClaim"), operator.get("name", claim.name)
 
 
-def _row(objects: ClusterObjects, data: str, answers: Sequence[Coverage]) -> RecoveryPoint:
-    worst = max(answers, key=lambda a: (a.state, a.survives, a.age(objects) or 0))
-    claim = worst.claim
-    status = "overdue" if worst.is_overdue else _STATUS.get(worst.state, "no-backup")
-    has_copy = status != "no-backup" or (worst.state is State.INACTIVE and bool(worst.last_success))
+def _row_key(claim: Claim) -> tuple[str, ...]:
+    is_built_in = claim.workload and claim.workload.builtin
+    database = database_key(claim) if is_built_in else None
+    return database or (claim.namespace, *_kind_and_name(claim))
+
+
+def _row(
+    objects: ClusterObjects, answers: Sequence[Coverage], rpos: Mapping[Claim, float]
+) -> RecoveryPoint:
+    claims = [answer.claim for answer in answers]
+    claim = claims[0]
+    kind, name = _kind_and_name(claim)
+    operator = _operator_of(claim)
+
+    worst = max(answers, key=lambda answer: _badness(objects, answer))
+    status = _status(worst)
+    has_stopped = worst.state in {State.INACTIVE, State.BLOCKED} and bool(worst.last_success)
+    has_copy = status != "no-backup" or has_stopped
     age = worst.age(objects) if has_copy else None
 
     return RecoveryPoint(
         namespace=claim.namespace,
-        data=data,
+        data=f"{kind} {claim.namespace}/{name}",
         workload=str(claim.workload.ref) if claim.workload else "",
-        claims=", ".join(answer.claim.name for answer in answers),
-        content=claim.content.name.lower(),
+        claims=", ".join(each.name for each in claims if each.is_real),
+        content=claim.content.name.lower() if kind == "PersistentVolumeClaim" else "database",
         status=status,
         reason=worst.reason,
         saved_by=worst.saved_by if has_copy else "",
@@ -95,5 +153,20 @@ def _row(objects: ClusterObjects, data: str, answers: Sequence[Coverage]) -> Rec
         survives=worst.survives.name.lower() if has_copy else "",
         last_restore=worst.last_restore,
         restored_by=worst.restored_by,
-        rpo=worst.rpo,
+        rpo=min((rpos[each] for each in claims if each in rpos), default=None),
+        kind=kind,
+        name=name,
+        workload_kind=claim.workload.kind if claim.workload else "",
+        workload_name=claim.workload.name if claim.workload else "",
+        operator_kind=operator.get("kind", ""),
+        operator_name=operator.get("name", ""),
+        created=min(value_at(each.obj, "metadata.creationTimestamp") or "" for each in claims),
     )
+
+
+def _status(answer: Coverage) -> Status:
+    return "overdue" if answer.is_overdue else _STATUS.get(answer.state, "no-backup")
+
+
+def _badness(objects: ClusterObjects, answer: Coverage) -> tuple[float, ...]:
+    return get_args(Status).index(_status(answer)), answer.survives, answer.age(objects) or 0

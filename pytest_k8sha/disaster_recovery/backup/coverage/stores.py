@@ -32,10 +32,10 @@ _GATEWAY = re.compile(r"proxy|envoy|nginx|traefik|socat|tailscale|cloudflared|rc
 """Matches programs that may pass the data on to a store elsewhere."""
 
 _CLOUD_DISKS = re.compile(
-    r"ebs\.csi\.(eks\.amazon)?aws\.com|pd\.csi\.storage\.gke\.io|disk\.csi\.azure\.com|dobs\.csi\.digitalocean\.com"
+    r"pd\.csi\.storage\.gke\.io|disk\.csi\.azure\.com|dobs\.csi\.digitalocean\.com"
     r"|diskplugin\.csi\.alibabacloud\.com|blockvolume\.csi\.oraclecloud\.com|vpc\.block\.csi\.ibm\.io"
 )
-_IN_TREE_CLOUD_DISKS = {"awsElasticBlockStore", "azureDisk", "gcePersistentDisk"}
+_IN_TREE_CLOUD_DISKS = {"azureDisk", "gcePersistentDisk"}
 _CLOUD_FILES = re.compile(
     r"(efs|fsx|s3)\.csi\.aws\.com|(file|blob)\.csi\.azure\.com|(filestore|gcsfuse)\.csi\.storage\.gke\.io"
 )
@@ -56,7 +56,7 @@ class Stores:
 
     def __init__(self, objects: ClusterObjects) -> None:
         self._objects = objects
-        self._hosts = Hosts(objects)
+        self._hosts = objects.shared(Hosts)
         self._by_address: dict[tuple[str, int, str], Store] = {}
 
     def at_address(self, address: str, namespace: str, region: str = "") -> Store:
@@ -126,6 +126,8 @@ class Stores:
 
         source = value_at(claim.volume, "spec") or {}
         driver = value_at(source, "csi.driver") or ""
+        if driver.startswith("ebs.csi.") or "awsElasticBlockStore" in source:
+            return Store("EBS snapshots, which are lost with the region", Survives.CLUSTER)
         if _CLOUD_DISKS.fullmatch(driver) or source.keys() & _IN_TREE_CLOUD_DISKS:
             return Store("disk snapshots of the cloud provider", Survives.CLUSTER)
         if _LOCAL_SNAPSHOTS.search(driver):

@@ -12,6 +12,7 @@ from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.core.model import ObjectRef
     from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
     from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
     from pytest_k8sha.disaster_recovery.backup.namespaces.method import SavedNamespace
@@ -39,6 +40,8 @@ class State(IntEnum):
     EXCLUDED = auto()
     """A setting leaves out this claim in particular."""
     NOT_SELECTED = auto()
+    BLOCKED = auto()
+    """Other objects show that the next backup cannot work, such as a network policy."""
     IN_CLUSTER = auto()
     """The backups are lost with the cluster, or with the storage of the claim. Only `survey` sets this."""
     EXCEEDS_RPO = auto()
@@ -89,7 +92,7 @@ class Coverage:
     schedule: Object | None = None
     is_overdue: bool = False
     """For `State.INACTIVE`, whether the schedule is meant to run, and has no recent success."""
-    reported_as: tuple[Object, str] | None = None
+    reported_as: tuple[Object | ObjectRef, str] | None = None
     """The object and the cause under which another check reports an overdue backup, so that both make one problem."""
     saved_by: str = ""
     """What makes the backups, such as ``Velero Schedule velero/nightly``."""
@@ -102,8 +105,10 @@ class Coverage:
     restored_by: str = ""
     is_continuous: bool = False
     """Whether the changes since ``last_success`` are saved too, as by WAL archiving."""
-    rpo: float | None = None
-    """The RPO of the data in seconds. Only `survey` sets this."""
+    doubt: str = ""
+    """A sentence that says why the backups may survive although ``store`` does not. That makes it a suggestion."""
+    is_age_minimum: bool = False
+    """Whether the saved data is older than ``last_success``, which is then the time of a copy of the store."""
 
     @property
     def survives(self) -> Survives:

@@ -87,6 +87,19 @@ class Decisions:
             denials.append(denial)
         return _weakest(denials)
 
+    def denies_outside(self, pod: Pod, port: int) -> bool:
+        """Whether a pod certainly reaches no address outside the cluster on a TCP port, or with 0 on any."""
+        policies = self._network.isolating(pod, "Egress")
+        others = self._network.rules.unevaluated_in(pod.namespace, "Egress")
+        if not policies or self._network.rules.admin or any(each.can_allow for each in others):
+            return False
+
+        if port:
+            rules = list(rules_for(policies, "Egress", Endpoint(pod, "TCP", port)))
+        else:
+            rules = [rule for policy in policies for rule in policy.rules("Egress")]
+        return all(rule.peers and not any(peer.ip_block for peer in rule.peers) for rule in rules)
+
     def _may_be_resolver(self, peer: Peer) -> bool:
         if peer.ip_block or "node-local" in str(peer.pod_selector):  # a cache on the node
             return True

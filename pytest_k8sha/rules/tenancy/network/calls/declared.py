@@ -53,14 +53,15 @@ class Call:
 
 def declared_calls(network: Network, dependencies: DependencyMap) -> Iterator[Call]:
     """Yields the calls that have a namespace with policies at either end."""
-    yield from _configured(network, dependencies)
+    yield from configured_calls(network, dependencies)
     yield from _routed(network)
     yield from _from_api_server(network)
     yield from _from_outside(network)
     yield from _between_members(network)
 
 
-def _configured(network: Network, dependencies: DependencyMap) -> Iterator[Call]:
+def configured_calls(network: Network, dependencies: DependencyMap) -> Iterator[Call]:
+    """Yields those of `declared_calls` that the settings of workloads declare."""
     configured = (edge for edge in dependencies.edges if edge.source != "route")
     by_call = grouped(((edge.caller, edge.target, edge.port), edge) for edge in configured)
     for (caller, target, port), edges in by_call.items():

@@ -14,7 +14,7 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.tenancy.messages import listed
 from pytest_k8sha.rules.tenancy.network.calls import peers
 from pytest_k8sha.rules.tenancy.network.calls.decisions import Decisions, Denial
-from pytest_k8sha.rules.tenancy.network.calls.declared import Call, declared_calls
+from pytest_k8sha.rules.tenancy.network.calls.declared import Call, configured_calls, declared_calls
 from pytest_k8sha.rules.tenancy.network.policy import policy_ref
 from pytest_k8sha.rules.workloads.custom_kinds import controller_labels
 from pytest_k8sha.rules.workloads.results import uncertain
@@ -70,6 +70,18 @@ def judge_calls(
     if allowed or not results:
         seen = f"the policies allow {len(allowed)} of {len(results)} that they may restrict"
         yield Finding.passed(ObjectRef.for_name("declared connections"), seen, rule=RULE)
+
+
+def judge_configured_calls(network: Network, dependencies: DependencyMap) -> Iterator[Finding]:
+    """Yields a failure for each edge of a map that is certainly denied, and for the DNS lookups of its callers."""
+    decisions = Decisions(network)
+    results = [(call, decisions.of_call(call)) for call in configured_calls(network, dependencies)]
+    for call in _lookups(network, dependencies, lambda _: True):
+        results.append((call, decisions.of_lookups(call.sources[0])))
+
+    for call, denial in results:
+        if denial and not denial.doubt:
+            yield _failed(network, call, denial, is_shared=False)
 
 
 def _lookups(

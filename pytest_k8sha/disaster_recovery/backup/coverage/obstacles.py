@@ -1,0 +1,156 @@
+"""Finds what keeps a backup from working, whatever its last result. Other checks report the same causes."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.dependencies.graph import DependencyMap, parts_of
+from pytest_k8sha.clusters.kube.listing.data_keys import list_keys
+from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.disaster_recovery.backup.coverage.tools import Coverage, State
+from pytest_k8sha.rules.tenancy.network.calls.decisions import Decisions
+from pytest_k8sha.rules.tenancy.network.calls.findings import judge_configured_calls
+from pytest_k8sha.rules.tenancy.network.calls.network import Network
+from pytest_k8sha.rules.tenancy.network.rules import Rules
+from pytest_k8sha.rules.workloads.networking import unresolved_addresses
+from pytest_k8sha.rules.workloads.pod_specs.pod_references import Reference, references
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.disaster_recovery.backup.coverage.backup_job import BackupJob
+    from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
+    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
+
+_REQUIRED_KINDS = {"Secret", "ConfigMap", "PersistentVolumeClaim", "ServiceAccount"}
+_REPORTING = re.compile(r"push|metric|health|hook|notif|ntfy|smtp|mail|otel|alert", re.IGNORECASE)
+"""Matches the addresses to which a job only reports its result."""
+
+
+@dataclass(frozen=True)
+class Obstacle:
+    """Why a backup cannot work. ``reported_as`` is the object and the cause under which another check reports it."""
+
+    problem: str
+    remedy: str = ""
+    reported_as: tuple[ObjectRef, str] | None = None
+    is_certain: bool = True
+
+    def applied_to(self, answer: Coverage) -> Coverage:
+        reason = f"{answer.reason}, but {self.problem}"
+        if not self.is_certain:
+            return replace(answer, state=max(answer.state, State.UNKNOWN), reason=reason)
+        return replace(
+            answer,
+            state=State.BLOCKED,
+            reason=reason,
+            remedy=self.remedy,
+            reported_as=self.reported_as,
+        )
+
+
+class _RequiredObjects:
+    """The objects that pods refer to. Of Secrets and ConfigMaps, it has only the keys."""
+
+    def __init__(self, objects: ClusterObjects) -> None:
+        self._objects = objects
+        self._by_kind: dict[str, dict[tuple[str, str], Object] | None] = {}
+
+    def problem(self, namespace: str, reference: Reference) -> str:
+        if reference.kind not in self._by_kind:
+            self._by_kind[reference.kind] = self._read(reference.kind)
+
+        known = self._by_kind[reference.kind]
+        return "" if known is None else reference.problem(known.get((namespace, reference.name)))
+
+    def _read(self, kind: str) -> dict[tuple[str, str], Object] | None:
+        if not self._objects.serves("", kind):
+            return None
+
+        cluster = self._objects.cluster
+        try:
+            if kind in {"Secret", "ConfigMap"}:
+                self._objects.require_copied(f"{kind.lower()}s")
+                read = partial(list_keys, cluster.client, kind)
+                items = cluster.snapshot.derived((list_keys, kind), read)
+            else:
+                items = self._objects.list("", kind)
+        except K8shaError:  # many logins may not list Secrets
+            return None
+        return {(item["metadata"]["namespace"], name_of(item)): item for item in items}
+
+
+def missing_secret(objects: ClusterObjects, namespace: str, name: str, key: str = "") -> bool:
+    """Whether a Secret, or a key of it, is known not to exist. False if Secrets cannot be listed."""
+    return bool(objects.shared(_RequiredObjects).problem(namespace, Reference("Secret", name, key)))
+
+
+def obstacle_of(objects: ClusterObjects, job: BackupJob, claim: Claim) -> Obstacle | None:
+    """Returns what keeps a CronJob from saving a claim, if anything does."""
+    found = [*_missing_objects(objects, job), *_missing_services(job)]
+    try:
+        found += _denied_connections(objects, job, claim)
+    except K8shaError as error:
+        found.append(Obstacle(f"its network policies are not known: {error}", is_certain=False))
+    return max(found, key=lambda obstacle: obstacle.is_certain, default=None)
+
+
+def _missing_objects(objects: ClusterObjects, job: BackupJob) -> Iterator[Obstacle]:
+    for reference in references(job.pod):
+        if reference.kind not in _REQUIRED_KINDS:
+            continue
+
+        problem = objects.shared(_RequiredObjects).problem(job.namespace, reference)
+        if problem:
+            name = f"{reference.kind} {reference.name}"
+            is_secret = reference.kind == "Secret"
+            cause = "required-secret-missing" if is_secret else "required-object-missing"
+            remedy = f"provide what {job.name} needs of {name}, or correct the reference"
+            yield Obstacle(f"its {name} {problem}", remedy, (ObjectRef.of(job.obj), cause))
+
+
+def _missing_services(job: BackupJob) -> Iterator[Obstacle]:
+    for address in job.unresolved:
+        if _REPORTING.search(f"{address.host} {address.detail}"):
+            continue
+
+        # A job that has no other source needs the address.
+        is_certain = address.is_certain or not (job.dumped or job.copied)
+        cause = unresolved_addresses.PORT_CODE if address.port else unresolved_addresses.CODE
+        for finding in unresolved_addresses.findings([address], [job.namespace], ()):
+            yield Obstacle(finding.seen, finding.remedy, (ObjectRef.of(job.obj), cause), is_certain)
+
+
+def _denied_connections(
+    objects: ClusterObjects, job: BackupJob, claim: Claim
+) -> Iterator[Obstacle]:
+    edges = (*job.dumped.get(claim, ()), *job.uploads)
+    if not edges and not job.bucket:
+        return
+
+    network = objects.shared(_network)
+    for finding in judge_configured_calls(network, DependencyMap(edges)):
+        reported_as = (finding.object, "connection-denied") if finding.object else None
+        yield Obstacle(finding.seen, finding.remedy, reported_as)
+
+    # The host of a route may be reached inside the cluster, and so may a proxy.
+    if job.store.is_in_cluster or job.has_proxy or not network.has_policies(job.namespace):
+        return
+
+    ports = [edge.port for edge in job.uploads if not parts_of(edge.target)[0]]
+    if job.bucket:
+        ports.append(443)
+    for pod in network.pods_of(job.name)[:1]:
+        if ports and all(Decisions(network).denies_outside(pod, port) for port in ports):
+            store = job.store.description
+            remedy = f"add an egress rule that lets the pods of {job.name} reach {store}"
+            yield Obstacle(f"no egress rule lets it reach {store}", remedy)
+
+
+def _network(objects: ClusterObjects) -> Network:
+    return Network(objects.list, Rules.of(objects.cluster), is_whole_cluster=True)
