@@ -257,6 +257,16 @@ def api_only(function: F) -> F:
     )(cast("F", command))
 
 
+def standby(function: F) -> F:
+    """Adds ``--standby``, as ``standby`` (a tuple)."""
+    return click.option(
+        "--standby",
+        multiple=True,
+        metavar="NAME[=PRIMARY]",
+        help="This cluster takes over the workloads of the other one if that is lost. Repeatable.",
+    )(function)
+
+
 def check_registry(function: F) -> F:
     """Adds ``--check-registry``, as ``check_registry`` (a tuple of hosts)."""
     return click.option(

@@ -19,6 +19,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         help="the run is a nightly one, whose impact is fixed",
     )
     parser.addoption(
+        "--k8sha-nightly-fleet",
+        metavar="FILE",
+        help="all clusters of the nightly run, among which a standby finds its primary",
+    )
+    parser.addoption(
         "--k8sha-trials",
         type=Path,
         help="the folder with the store's records of other runs and drills",

@@ -389,7 +389,14 @@ class Session:
         from pytest_k8sha.disaster_recovery.multicluster import declared_standbys
 
         options = self.config.option.k8sha_standby
-        return declared_standbys.read(self.spec, options, self.failover_plan)
+        plan = self.whole_fleet.failover or self.failover_plan
+        return declared_standbys.read(self.whole_fleet, options, plan)
+
+    @cached_property
+    def whole_fleet(self) -> FleetSpec:
+        """Like `spec`, but in a nightly run it also has the clusters that other processes check."""
+        path = self.config.getoption("k8sha_nightly_fleet", None)
+        return self.spec.model_validate_json(Path(path).read_text()) if path else self.spec
 
     def tenants(self, cluster: Cluster) -> list[Tenant]:
         """Returns the tenants of a cluster. They are created on first use."""

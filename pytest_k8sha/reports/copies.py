@@ -21,6 +21,7 @@ _SCENARIOS = {
     "AVL-WIF-004": "the loss or drain of the selected nodes",
     "AVL-WIF-005": "the load after a loss",
     "AVL-WIF-006": "new pods",
+    "AVL-WIF-008": "the scale-up of the standby",
     "AVL-CHG-": "the change",
     "AVL-UPG-": "the upgrade",
 }

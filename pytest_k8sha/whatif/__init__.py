@@ -11,4 +11,5 @@ A *scenario* loses or drains some nodes. `sweep` runs the scenarios one after th
 
 `rehearsals` lets the scenarios and the patches of a run share one control plane, which `resettable_copy` resets.
 `change` applies manifests and patches to a copy, and `upgrade` finds what a newer version of Kubernetes would break.
+`standby` rehearses the loss of a whole cluster, on a copy of its standby.
 """

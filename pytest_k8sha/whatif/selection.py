@@ -24,6 +24,12 @@ DEFAULT_REHEARSALS = (
 )
 """The checks that use a copy, and need no option."""
 
+STANDBY_REHEARSAL = "AVL-WIF-008"
+WHOLE_CLUSTER = "cluster"
+"""The value of ``--lose`` that stands for the cluster itself."""
+RECOVERY_CHECKS = ("RST-COV-001",)
+"""The checks that say what is missing to rebuild a lost cluster."""
+
 
 @dataclass(frozen=True)
 class WhatIf:
@@ -40,10 +46,17 @@ class WhatIf:
     """The records of fault searches, which say how each call is needed."""
 
     @property
+    def lost_nodes(self) -> tuple[str, ...]:
+        """The values of ``lose`` that select nodes."""
+        return tuple(selector for selector in self.lose if selector != WHOLE_CLUSTER)
+
+    @property
     def checks(self) -> list[str]:
         """The ids and groups of the checks that answer the question."""
         selected = []
-        if self.lose or self.drain:
+        if WHOLE_CLUSTER in self.lose:
+            selected += [STANDBY_REHEARSAL, *RECOVERY_CHECKS]
+        if self.lost_nodes or self.drain:
             selected += ["AVL-WIF-004", "AVL-WIF-005"]
         if self.upgrade:
             selected += ["AVL-WIF-003", "AVL-UPG"]
@@ -73,7 +86,7 @@ class WhatIf:
             )
 
         # Each module is imported only if its option is given, to keep the start of a command fast.
-        for selector in (*self.lose, *self.drain):
+        for selector in (*self.lost_nodes, *self.drain):
             from pytest_k8sha.whatif import scenarios
 
             scenarios.parse(selector)

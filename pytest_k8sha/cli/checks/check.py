@@ -14,6 +14,7 @@ from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.checks.check_selection import select
 from pytest_k8sha.cli.checks.run_request import REHEARSE_PATCHES, RunRequest
 from pytest_k8sha.core.errors import K8shaError, UsageError
+from pytest_k8sha.core.runtime.pytest_command import k8sha_options
 from pytest_k8sha.whatif.selection import WhatIf
 
 if TYPE_CHECKING:
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
 @click.command("check")
 @options.contexts
 @options.clusters
+@options.standby
 @click.option(
     "--skip",
     multiple=True,
@@ -54,6 +56,7 @@ def check(
     skip: tuple[str, ...],
     no_rehearse_patches: bool,
     prometheus: str | None = None,
+    standby: tuple[str, ...] = (),
     **values: Any,
 ) -> None:
     """Check a cluster that is in use, and list what to fix first. The cluster is only read.
@@ -69,6 +72,7 @@ def check(
     selection = select([], skip=options.split(skip))
     if not (cluster or fleet):
         cluster = _clusters(contexts, kubeconfig)
+        standby = tuple(_with_cluster_names(value, contexts, cluster) for value in standby)
 
     if prometheus is not None:
         if len(cluster) != 1 or "," in prometheus:
@@ -76,7 +80,7 @@ def check(
             raise UsageError(problem, remedy="give each cluster the key prometheus=URL")
         cluster = (f"{cluster[0]},prometheus={prometheus}",)
 
-    plugin_options = list(WhatIf().pytest_options)
+    plugin_options = [*WhatIf().pytest_options, *k8sha_options(standby=standby)]
     if not no_rehearse_patches:
         plugin_options.append(REHEARSE_PATCHES)
 
@@ -109,6 +113,13 @@ def _clusters(contexts: tuple[str, ...], file: Path | None) -> tuple[str, ...]:
         alias = "" if name == context else f" as {name}"
         console.note(f"checking the context {context}{alias}, read-only")
     return tuple(values.values())
+
+
+def _with_cluster_names(standby: str, contexts: tuple[str, ...], clusters: tuple[str, ...]) -> str:
+    """Returns a value of ``--standby`` in which each context is replaced by the name of its cluster."""
+    names = [option.partition("=")[0] for option in clusters]
+    by_context = dict(zip(dict.fromkeys(contexts), names, strict=False))
+    return "=".join(by_context.get(part, part) for part in standby.split("="))
 
 
 def _kept_name(context: Context) -> str:

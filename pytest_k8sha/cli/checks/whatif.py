@@ -14,7 +14,8 @@ from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.checks.check_selection import select
 from pytest_k8sha.cli.checks.run_request import RunRequest
 from pytest_k8sha.core.errors import UsageError, write_errors
-from pytest_k8sha.whatif.selection import WhatIf
+from pytest_k8sha.core.runtime.pytest_command import k8sha_options
+from pytest_k8sha.whatif.selection import STANDBY_REHEARSAL, WhatIf
 
 if TYPE_CHECKING:
     from pytest_k8sha.cli.checks.run_outcome import RunOutcome
@@ -28,6 +29,7 @@ _MANIFESTS = click.Path(path_type=Path, exists=True)
 
 @click.command("whatif")
 @options.clusters
+@options.standby
 @click.option(
     "--snapshot",
     type=click.Path(path_type=Path, exists=True, dir_okay=False),
@@ -37,7 +39,7 @@ _MANIFESTS = click.Path(path_type=Path, exists=True)
     "--lose",
     multiple=True,
     metavar="SELECTOR",
-    help="Lose these nodes, such as zone=eu-1a. Repeatable.",
+    help="Lose these nodes, such as zone=eu-1a, or with `cluster` the whole cluster. Repeatable.",
 )
 @click.option(
     "--drain",
@@ -80,6 +82,7 @@ def whatif(
     upgrade: str | None,
     skip: tuple[str, ...],
     dependencies: tuple[Path, ...] = (),
+    standby: tuple[str, ...] = (),
     **values: Any,
 ) -> None:
     """Rehearse failures, changes and upgrades on a copy of a cluster. The cluster itself is only read.
@@ -87,6 +90,8 @@ def whatif(
     By default: check that each workload would start again, lose every zone and every node in turn, drain all nodes as
     an upgrade does, start the next pods of CronJobs and autoscalers, and say what recovery needs.
     --lose, --drain, --change and --upgrade replace the default; each is rehearsed separately.
+
+    --lose cluster scales up the standby on its copy, and lists the data and objects that could not be recovered.
 
     The file whatif.md in the --out folder has the answer for a pull request. The exit codes are those of `k8sha run`.
     """
@@ -111,15 +116,18 @@ def whatif(
         cluster=(_cluster_option(snapshot, question),) if snapshot else cluster,
         fleet=fleet,
         impact="observe",
-        plugin_options=question.pytest_options,
+        plugin_options=[*question.pytest_options, *k8sha_options(standby=standby)],
         **values,
     )
     with suppress(OSError):  # the run reports a folder that cannot be written
         (request.out / MARKDOWN).unlink()
 
-    code, outcome = request.execute(
-        select(["availability"], checks=question.checks, skip=options.split(skip))
-    )
+    checks = question.checks
+    has_several_clusters = fleet is not None or len(cluster) > 1
+    if standby or (has_several_clusters and checks == WhatIf().checks):
+        checks.append(STANDBY_REHEARSAL)
+
+    code, outcome = request.execute(select([], checks=checks, skip=options.split(skip)))
     if outcome:
         _write_markdown(outcome, request.out / MARKDOWN)
         if change and not request.as_json:
@@ -169,7 +177,7 @@ def _cluster_option(path: Path, question: WhatIf) -> str:
         return f"{option},rehearsal=true"
 
     # Rehearsals and the checks of restarts and usage only read the copy. Any other check needs its controllers.
-    only_reading = ("AVL-RUN", "AVL-STA", "AVL-USE", "AVL-WIF", "AVL-CHG")
+    only_reading = ("AVL-RUN", "AVL-STA", "AVL-USE", "AVL-WIF", "AVL-CHG", "RST-")
     controllers = not all(check.startswith(only_reading) for check in question.checks)
     return f"{option},controllers={controllers}"
 

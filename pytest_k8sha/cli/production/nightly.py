@@ -313,6 +313,7 @@ def _observer(
 ) -> tuple[list[str], Observer]:
     """Returns the cluster names, and the function that runs pytest on one cluster."""
     from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.disaster_recovery.multicluster import declared_standbys
     from pytest_k8sha.rules.tenancy.models.registry import Models
 
     if not clusters and fleet is None:
@@ -324,6 +325,12 @@ def _observer(
     for order in spec.clusters.values():
         # So that an invalid mapping file is not reported as a lost cluster.
         Models().prepare(order.tenants)
+
+    # Only the rehearsal of a standby needs the failover plan.
+    if "--k8sha-whatif" not in plugin_options:
+        spec.failover = None
+    declared_standbys.read(spec, (), spec.failover)
+    whole_fleet = spec.model_dump_json(by_alias=True, exclude_unset=True)
 
     pytest_args = [*plugin_options, *run.pytest_arguments()]
     pytest_args += ["-p", "pytest_k8sha.plugin.nightly_run", "--k8sha-nightly"]
@@ -338,6 +345,11 @@ def _observer(
         else:
             own = [text for text in clusters if text.startswith(f"{name}=")]
             target = k8sha_options(cluster=own)
+
+        if len(spec.clusters) > 1:
+            whole_fleet_file = record.with_name("whole-fleet.json")
+            whole_fleet_file.write_text(whole_fleet)
+            target += k8sha_options(nightly_fleet=whole_fleet_file)
 
         # These come last, so that the user's arguments cannot raise the impact.
         fixed = k8sha_options(impact="observe", record=record, compare=earlier)

@@ -7,9 +7,22 @@ Source: ``getPersistentVolumeClaimName`` of the StatefulSet controller, and ``Vo
 from __future__ import annotations
 
 from collections.abc import Mapping
+from fractions import Fraction
 from typing import Any
 
-from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.objects import (
+    Object,
+    annotations_of,
+    is_being_deleted,
+    labels_of,
+    name_of,
+    value_at,
+)
+from pytest_k8sha.core.kubernetes.pod_resources import Amounts, amounts
+from pytest_k8sha.core.kubernetes.selectors import selects
+
+NO_PROVISIONER = "kubernetes.io/no-provisioner"
+"""The provisioner of a class whose volumes are created by hand."""
 
 _CLASS_ANNOTATION = "volume.beta.kubernetes.io/storage-class"
 
@@ -77,3 +90,40 @@ def provisioned_volume_name(claim: Object) -> str:
 def claim_reference(claim: Object) -> Object:
     """Returns the ``claimRef`` that reserves a volume for a claim."""
     return {key: claim["metadata"][key] for key in ("namespace", "name", "uid")}
+
+
+def quota_usage(claim: Object) -> Amounts:
+    """Returns what a new claim counts against a ResourceQuota, by the resource names of ``spec.hard``."""
+    usage = {"persistentvolumeclaims": Fraction(1), "requests.storage": _requested_size(claim)}
+    class_name = storage_class_of(claim)
+    if class_name:
+        prefix = f"{class_name}.storageclass.storage.k8s.io"
+        usage |= {f"{prefix}/{name}": amount for name, amount in usage.items()}
+    return usage | {"count/persistentvolumeclaims": Fraction(1)}
+
+
+def can_bind(claim: Object, volume: Object) -> bool:
+    """Whether an unbound claim can get a volume, whatever its node (``FindMatchingVolume``)."""
+    wanted = claim["spec"]
+    offered = volume["spec"]
+    if is_being_deleted(volume) or wanted.get("volumeName") not in {None, "", name_of(volume)}:
+        return False
+
+    is_large_enough = amounts(offered["capacity"])["storage"] >= _requested_size(claim)
+    has_access = set(wanted["accessModes"]) <= set(offered["accessModes"])
+    has_mode = wanted.get("volumeMode", "Filesystem") == offered.get("volumeMode", "Filesystem")
+    if not (is_large_enough and has_access and has_mode):
+        return False
+
+    # A released volume still has the uid of its deleted claim, so a new claim of that name does not get it.
+    reference = offered.get("claimRef")
+    if reference:
+        keys = ("namespace", "name", "uid")
+        return all(reference.get(key) in {None, claim["metadata"].get(key)} for key in keys)
+
+    is_selected = selects(wanted.get("selector") or {}, labels_of(volume))
+    return is_selected and storage_class_of(volume) == storage_class_of(claim)
+
+
+def _requested_size(claim: Object) -> Fraction:
+    return amounts(value_at(claim, "spec.resources.requests")).get("storage", Fraction())

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.dependencies.routes import GATEWAY_API, route_references
-from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
+from pytest_k8sha.core.kubernetes.objects import group_of, labels_of, value_at
 from pytest_k8sha.rules.workloads.namespaces import is_add_on
 from pytest_k8sha.rules.workloads.scaling import scale_to_zero
 
@@ -28,7 +28,7 @@ _ENVIRONMENT_LABELS = ("env", "environment", "stage")
 
 @dataclass(frozen=True)
 class WorkloadPair:
-    """A workload that runs in the primary, and the one with its kind, namespace and name in the standby."""
+    """A workload that runs in the primary, and its counterpart in the standby."""
 
     primary: Workload
     standby: Workload
@@ -61,6 +61,8 @@ def pair(
     """Pairs each workload that has replicas in the primary. Without pairs, an undeclared cluster is no standby."""
     pairing = Pairing(primary_name, standby_name, is_declared)
     counterparts = {str(workload): workload for workload in standby.workloads}
+    names = set(map(str, primary.workloads))
+    unpaired = [workload for workload in standby.workloads if str(workload) not in names]
     signs = _Signs(pairing, primary, standby)
 
     for workload in filter(_has_replicas, primary.workloads):
@@ -71,6 +73,11 @@ def pair(
             signs.add(workload, counterpart)
         elif counterpart:
             pairing.pairs.append(WorkloadPair(workload, counterpart))
+        elif renamed := _renamed(workload, unpaired):
+            unpaired.remove(renamed)
+            pairing.pairs.append(WorkloadPair(workload, renamed))
+        elif _has_owner(standby, workload):
+            pairing.left_out.append((workload, f"its operator runs no such pods in {standby_name}"))
         elif is_add_on(workload.namespace):
             pairing.left_out.append(
                 (workload, f"it is an add-on that {standby_name} does not have")
@@ -135,6 +142,35 @@ class _Signs:
         if self._is_in_use:
             return "most workloads run in both clusters"
         return ""
+
+
+def _renamed(workload: Workload, candidates: list[Workload]) -> Workload | None:
+    """Finds a workload whose name differs in one word, such as ``db-west`` for ``db-east``, with the same programs."""
+    words = workload.name.split("-")
+    similar = []
+    for other in candidates:
+        if (other.kind, other.namespace) != (workload.kind, workload.namespace):
+            continue
+
+        other_words = set(other.name.split("-"))
+        has_similar_name = len(other_words.intersection(words)) >= max(len(words) - 1, 1)
+        if has_similar_name and _programs(other) == _programs(workload):
+            similar.append(other)
+    return similar[0] if len(similar) == 1 else None
+
+
+def _programs(workload: Workload) -> tuple[set[str], list[object]]:
+    return _images(workload), [(c.get("command"), c.get("args")) for c in workload.containers]
+
+
+def _has_owner(standby: Inventory, workload: Workload) -> bool:
+    """Whether the standby has the custom resource of a workload, such as that of a hibernated database."""
+    owner = workload.operator
+    if not owner:
+        return False
+
+    objects = standby.indexes.objects_by_name(group_of(owner), owner["kind"], workload.namespace)
+    return owner["name"] in (objects or {})
 
 
 def _has_replicas(workload: Workload) -> bool:

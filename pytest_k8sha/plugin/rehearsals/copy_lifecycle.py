@@ -10,14 +10,14 @@ from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.runtime.unexpected_errors import describe_unexpected
 from pytest_k8sha.plugin.item_state import case_of
-from pytest_k8sha.whatif.selection import DEFAULT_REHEARSALS, WhatIf
+from pytest_k8sha.whatif.selection import DEFAULT_REHEARSALS, STANDBY_REHEARSAL, WhatIf
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.plugin.session import Session
 
 _SELECTED_SCENARIOS = "AVL-WIF-004"
-_READ_ALL_KINDS = ("AVL-RUN-002", "AVL-RUN-003")
+_READ_ALL_KINDS = ("AVL-RUN-002", "AVL-RUN-003", STANDBY_REHEARSAL)
 """These reuse the lists of the copy, so they run after it has read them."""
 
 
@@ -105,7 +105,7 @@ class CopyLifecycle:
         if case is None or case.spec is None:
             return False
         if case.spec.id == _SELECTED_SCENARIOS:
-            return bool(self._whatif.lose or self._whatif.drain)
+            return bool(self._whatif.lost_nodes or self._whatif.drain)
         return case.spec.id in DEFAULT_REHEARSALS
 
 

@@ -60,7 +60,7 @@ class Restarts:
     def __init__(self, cluster: Cluster, inventory: Inventory, namespaces: Collection[str]) -> None:
         self.cluster = cluster
         self.inventory = inventory
-        self.lookup = Lookup(partial(_list_kind, cluster))
+        self.lookup = Lookup(partial(list_kind, cluster))
         predictions = cluster.snapshot.derived(
             (NextPod, frozenset(namespaces)),
             lambda: [
@@ -120,7 +120,7 @@ def _source_of_copy(cluster: Cluster) -> About | None:
     return about(cluster.state)
 
 
-def _list_kind(cluster: Cluster, group: str, kind: str) -> list[Object]:
+def list_kind(cluster: Cluster, group: str, kind: str) -> list[Object]:
     """Lists the objects of a kind; for Secrets and ConfigMaps, only their keys.
 
     Raises `Inconclusive` if they were not copied or their API is unavailable, because an empty list
@@ -412,7 +412,7 @@ def check_cold_start(cluster: Cluster, namespaces: list[str], judge: Judge) -> N
     pods = cluster.snapshot.list("v1", "Pod")
     services = cluster.snapshot.list("v1", "Service")
     components = ColdStart(
-        Lookup(partial(_list_kind, cluster)), list(webhooks.read_all(cluster)), pods, services
+        Lookup(partial(list_kind, cluster)), list(webhooks.read_all(cluster)), pods, services
     )
     results = list(components.results(namespaces))
     require(results, "pod of a fail-closed webhook, cluster DNS or a CSI driver")

@@ -31,6 +31,7 @@ class Occasion(StrEnum):
     FIRST_REPLICA = "the first pod that its autoscaler starts"
     NEXT_REPLICA = "the next pod that its autoscaler adds"
     NEW_NODE = "its pod for one more node"
+    FAILOVER = "a new pod"
 
 
 @dataclass(frozen=True, eq=False)

@@ -12,9 +12,10 @@ from pytest_k8sha.whatif.future_pods.prediction import FuturePod, Occasion
 from pytest_k8sha.whatif.outcomes import Cause
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.whatif.admission import Admission, Replacement
     from pytest_k8sha.whatif.placement import Placement
-    from pytest_k8sha.whatif.replicas import Replica
+    from pytest_k8sha.whatif.replicas import Replica, Source
 
 
 @dataclass
@@ -71,17 +72,19 @@ def _left_over_together(starts: list[Start], placement: Placement) -> list[Start
     return [result for result in starts if result.pod.replica in messages]
 
 
+def with_preemption_policy(source: Source, manifest: Object) -> Object:
+    """Returns a pod with the policy that admission takes from its PriorityClass, and that a template lacks."""
+    class_name = manifest["spec"].get("priorityClassName", "")
+    priority_class = source.find("priorityclasses.scheduling.k8s.io", class_name)
+    policy = priority_class.get("preemptionPolicy", "PreemptLowerPriority")
+    return manifest | {"spec": manifest["spec"] | {"preemptionPolicy": policy}}
+
+
 def _schedule_alone(result: Start, placement: Placement) -> None:
     replica = result.pod.replica
-    manifest = result.admission.manifest
+    manifest = with_preemption_policy(placement.source, result.admission.manifest)
 
-    # Admission takes the policy from the class, so a template lacks it.
-    class_name = manifest["spec"].get("priorityClassName", "")
-    priority_class = placement.source.find("priorityclasses.scheduling.k8s.io", class_name)
-    policy = priority_class.get("preemptionPolicy", "PreemptLowerPriority")
-    spec = manifest["spec"] | {"preemptionPolicy": policy}
-
-    messages = placement.schedule({replica: manifest | {"spec": spec}})
+    messages = placement.schedule({replica: manifest})
     result.unschedulable = messages.get(replica, "")
     result.victims = placement.preempted()
 

@@ -43,7 +43,7 @@ class Registries:
         """Returns the loss of each registry, first that of the most workloads."""
         users: dict[str, list[Running]] = {}
         for user in workloads:
-            for registry in set(map(_registry, all_containers(user.pod["spec"]))) - {""}:
+            for registry in set(map(registry_of, all_containers(user.pod["spec"]))) - {""}:
                 users.setdefault(registry, []).append(user)
 
         ordered = sorted(users, key=lambda registry: (-len(users[registry]), registry))
@@ -178,7 +178,7 @@ def _addresses(service: Object) -> Iterator[str]:
             yield f"127.0.0.1:{port['nodePort']}"
 
 
-def _registry(container: Object) -> str:
+def registry_of(container: Object) -> str:
     """Returns the registry from which a container is pulled; empty if there is none."""
     image = parse(container.get("image", ""))
     if not image or container.get("imagePullPolicy") == "Never":
@@ -188,7 +188,7 @@ def _registry(container: Object) -> str:
 
 def _always_pulled(spec: Object, registry: str) -> list[Object]:
     """Returns the containers whose restart needs the registry. An init container does not run again."""
-    return [c for c in long_running(spec) if _pulls_always(c) and _registry(c) == registry]
+    return [c for c in long_running(spec) if _pulls_always(c) and registry_of(c) == registry]
 
 
 def _pulls_always(container: Object) -> bool:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import closing
 from typing import TYPE_CHECKING
 
@@ -13,6 +13,7 @@ from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.availability.rehearsals import (
     rehearsed_load,
     rehearsed_losses,
+    rehearsed_standby,
     rehearsed_starts,
 )
 
@@ -48,6 +49,19 @@ def sweep(
     return (_copies or sweeps).of(cluster)
 
 
+@pytest.fixture
+def primaries(_k8sha: Session, cluster: Cluster, whatif: WhatIf) -> rehearsed_standby.Primaries:  # noqa: ARG001 - it opts in
+    from pytest_k8sha.plugin.rehearsals.primaries import primaries_of
+
+    return primaries_of(_k8sha, cluster.name)
+
+
+@pytest.fixture
+def start_sweep(request: pytest.FixtureRequest) -> Callable[[], Sweep]:
+    """Like ``sweep``, for a check that seldom needs the copy."""
+    return lambda: request.getfixturevalue("sweep")
+
+
 @pytest.fixture(scope="session")
 def _selection(whatif: WhatIf) -> None:
     """Comes before ``_copy_binaries``, because no programs are needed without selected nodes."""
@@ -65,3 +79,4 @@ test_workloads_recover_from_the_selected_loss = _needs_selection(
 test_the_remaining_pods_and_nodes_take_the_load = include(rehearsed_load.judge_load)
 test_future_pods_can_start = include(rehearsed_starts.judge_future_pods)
 test_recovery_has_no_avoidable_dependency = include(rehearsed_starts.judge_outages)
+test_a_standby_can_take_over = include(rehearsed_standby.judge_standby)

@@ -53,7 +53,12 @@ def await_pods(source, count):
 
 
 def test_the_good_set_up_passes_and_each_mutant_fails(source):
-    arguments = ("AVL-WIF", "--skip=AVL-WIF-005,AVL-WIF-006", "--", "--k8sha-drain=zone=local-a")
+    arguments = (
+        "AVL-WIF",
+        "--skip=AVL-WIF-005,AVL-WIF-006,AVL-WIF-008",
+        "--",
+        "--k8sha-drain=zone=local-a",
+    )
     good = source.run(*arguments)
     assert [str(result.verdict) for result in good.values()] == ["passed"] * 5, [
         r.reason for r in good.values()

@@ -81,7 +81,7 @@ def judge_load(
 
 
 def _scenarios(snapshot: ClusterSnapshot, whatif: WhatIf) -> list[Scenario]:
-    selected = scenarios.all_selected(snapshot, whatif.lose, whatif.drain)
+    selected = scenarios.all_selected(snapshot, whatif.lost_nodes, whatif.drain)
     if selected:
         return selected
 

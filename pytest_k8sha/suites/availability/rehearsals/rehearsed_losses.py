@@ -207,13 +207,13 @@ def judge_selected(judge: Judge, sweep: Sweep, whatif: WhatIf, namespaces: Seque
     `--drain` inconclusive instead of failed, because kubectl ignores the annotation.
     """
     require_selection(whatif)
-    selected = scenarios.all_selected(sweep.source.snapshot, whatif.lose, whatif.drain)
+    selected = scenarios.all_selected(sweep.source.snapshot, whatif.lost_nodes, whatif.drain)
     _rehearse_and_judge(judge, sweep, selected, namespaces)
 
 
 def require_selection(whatif: WhatIf) -> None:
     """Raises `NotEvaluated` if no nodes are selected for a loss or a drain."""
-    if not whatif.lose and not whatif.drain:
+    if not whatif.lost_nodes and not whatif.drain:
         raise MissingPrerequisite(
             ReasonCode.NOT_REQUESTED,
             "no nodes are selected",

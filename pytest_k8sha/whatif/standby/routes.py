@@ -1,0 +1,240 @@
+"""Whether the standby has the Services and routes of the primary, and whether each of them would lead to a pod."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.dependencies.routes import GATEWAY_API, ROUTE_KINDS, route_references
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.ports import target_of, target_port_number
+from pytest_k8sha.core.kubernetes.selectors import covers
+from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.core.text import listed
+from pytest_k8sha.rules.workloads.networking import ingresses
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.workloads.model import Workload
+    from pytest_k8sha.whatif.standby.model import ClusterView, ScaleUp
+
+_Key = tuple[str, str]
+"""The namespace and name of a Service."""
+
+
+class StandbyRoutes:
+    """The Services and routes of the workloads that take over.
+
+    ``references`` are the findings of the rules of AVL-SEL-002 in the standby.
+    """
+
+    def __init__(
+        self,
+        scale_ups: Sequence[ScaleUp],
+        primary: ClusterView,
+        standby: ClusterView,
+        references: Iterable[Finding],
+    ) -> None:
+        self._scale_ups = {str(scale_up.pair.standby): scale_up for scale_up in scale_ups}
+        self._primary = primary
+        self._standby = standby
+        self._broken = {str(f.object): f for f in references if f.is_failed}
+        self._workloads = grouped((w.namespace, w) for w in standby.inventory.workloads)
+        self._needed: dict[_Key, ScaleUp] = {}
+        """The Services in front of the workloads in the primary."""
+        self._failed: set[_Key] = set()
+
+    def findings(self) -> Iterator[Finding]:
+        for scale_up in self._scale_ups.values():
+            pair = scale_up.pair
+            # A workload with another name has Services with other names.
+            if pair.primary.name != pair.standby.name:
+                scale_up.notes.add("its Services were not compared")
+                continue
+
+            for service in self._primary.inventory.fronts_of(pair.primary):
+                self._needed[pair.primary.namespace, name_of(service)] = scale_up
+
+        for key, scale_up in self._needed.items():
+            failure = self._judge_service(key, scale_up)
+            if failure:
+                self._failed.add(key)
+                yield replace(failure, suggestion=failure.suggestion or bool(scale_up.pair.doubt))
+
+        yield from self._judge_routes()
+
+    def _judge_service(self, key: _Key, scale_up: ScaleUp) -> Finding | None:
+        original = _service(self._primary, key)
+        service = _service(self._standby, key)
+        if not service:
+            # An operator may create its Services together with the pods.
+            is_generated = bool(original["metadata"].get("ownerReferences"))
+            return self._missing(original, "it does not exist", suggestion=is_generated)
+
+        ports = _ports(service)
+        lacking = sorted(_ports(original).keys() - ports.keys())
+        if lacking and service["spec"].get("type") != "ExternalName":
+            return self._missing(service, f"it lacks port {listed(lacking)}")
+        if not service["spec"].get("selector"):
+            return self._missing(service, "it has no selector", suggestion=True)
+
+        backends = self._backends(key)
+        remedy = f"make its selector and target ports match the pods of {scale_up.pair.standby}"
+        if not backends:
+            return Finding.failed(service, "it selects no pod", code="no-backend", remedy=remedy)
+
+        for number, port in _ports(original).items():
+            # A port that the template lacks in the primary too belongs to an injected sidecar, or is not in use.
+            works_in_primary = target_port_number(port, scale_up.pair.primary.pod)
+            works = any(target_port_number(ports[number], backend.pod) for backend in backends)
+            if works_in_primary and not works:
+                text = f"its pods have no port named {target_of(ports[number])}"
+                return Finding.failed(service, text, code="no-backend", remedy=remedy)
+        return None
+
+    def _backends(self, key: _Key) -> list[Workload]:
+        """Returns the workloads whose pods a Service of the standby selects after the scale-up."""
+        selector = value_at(_service(self._standby, key), "spec.selector")
+        if not selector:
+            return []
+
+        backends = []
+        for workload in self._workloads.get(key[0], ()):
+            scale_up = self._scale_ups.get(str(workload))
+            labels = [labels_of(pod) for pod in self._standby.inventory.pods_of(workload)]
+            if scale_up:
+                labels += self._future_labels(scale_up)
+            if any(covers(selector, pod_labels) for pod_labels in labels):
+                backends.append(workload)
+        return backends
+
+    def _future_labels(self, scale_up: ScaleUp) -> Iterator[dict[str, str]]:
+        """Yields the labels of the template, also with those that pods got later in the primary, such as a role."""
+        pair = scale_up.pair
+        yield pair.standby.labels
+
+        declared = pair.primary.labels
+        for pod in self._primary.inventory.pods_of(pair.primary):
+            added = {k: value for k, value in labels_of(pod).items() if declared.get(k) != value}
+            yield pair.standby.labels | added
+
+    def _judge_routes(self) -> Iterator[Finding]:
+        own = _routes(self._standby)
+        own_hosts = defaultdict(set)
+        for route in own.values():
+            for host, key in _targets(route):
+                own_hosts[key].add(host)
+
+        originals = _routes(self._primary)
+        for name, route in (own | originals).items():
+            targets = [(host, key) for host, key in _targets(route) if key in self._needed]
+            if not targets:
+                continue
+
+            finding = self._judge_route(own[name], originals.get(name)) if name in own else None
+            if not (finding and finding.is_failed):
+                finding = self._compare(route, targets, own_hosts) or finding
+            if finding:
+                is_doubtful = all(self._needed[key].pair.doubt for _, key in targets)
+                yield replace(finding, suggestion=finding.suggestion or is_doubtful)
+
+    def _compare(
+        self, route: Object, targets: list[tuple[str, _Key]], own_hosts: dict[_Key, set[str]]
+    ) -> Finding | None:
+        """Looks for the hosts and Services of a route among all routes of the standby, whatever their names."""
+        for _, key in targets:
+            if key not in own_hosts:
+                return self._missing(route, f"no route leads to Service {key[1]}")
+
+        for host, key in targets:
+            wildcard = f"*.{host.partition('.')[2]}"
+            if host and own_hosts[key].isdisjoint({host, wildcard, ""}):
+                # A global load balancer may send each cluster its own host name.
+                return self._missing(route, f"no route has the host {host}", suggestion=True)
+        return None
+
+    def _judge_route(self, route: Object, original: Object | None) -> Finding:
+        keys = sorted({key for _, key in _targets(route)})
+        # The cause has its own finding, so the route is no further problem.
+        failed = [name for namespace, name in keys if (namespace, name) in self._failed]
+        if failed:
+            return Finding.inconclusive(
+                route, f"it needs Service {listed(failed)}, which has a finding"
+            )
+
+        broken = self._broken.get(str(ObjectRef.of(route)))
+        if broken:
+            return Finding.failed(route, broken.seen, code="no-backend", remedy=broken.remedy)
+
+        try:
+            lacking = self._lacking_object(route, original) if original else ""
+        except Inconclusive as error:
+            return Finding.inconclusive(route, str(error))
+        if lacking:
+            text = f"{lacking} does not exist"
+            return Finding.failed(route, text, code="no-backend", remedy=f"create {lacking}")
+
+        for key in keys:
+            scale_ups = [self._scale_ups.get(str(backend)) for backend in self._backends(key)]
+            if not scale_ups:
+                return Finding.skipped(route, f"Service {key[1]} selects no known workload")
+            if all(scale_up and scale_up.findings for scale_up in scale_ups):
+                return Finding.inconclusive(route, f"Service {key[1]} may have no pod, or too few")
+        return Finding.passed(route, "each of its Services leads to a pod")
+
+    def _lacking_object(self, route: Object, original: Object) -> str:
+        """Names the class or certificate that an Ingress has in the primary, and lacks in the standby."""
+        if route["kind"] != "Ingress":
+            return ""
+
+        if _class_of(self._primary, original) and not _class_of(self._standby, route):
+            name = route["spec"].get("ingressClassName")
+            return f"IngressClass {name}" if name else "its IngressClass"
+
+        namespace = route["metadata"]["namespace"]
+        for entry in route["spec"].get("tls") or ():
+            name = entry.get("secretName")
+            is_missing = name and not self._standby.lookup.find("Secret", name, namespace)
+            if is_missing and self._primary.lookup.find("Secret", name, namespace):
+                return f"the TLS Secret {name}"
+        return ""
+
+    def _missing(self, obj: Object, text: str, *, suggestion: bool = False) -> Finding:
+        remedy = f"deploy it as it is in {self._primary.name}"
+        if obj["kind"] != "Service":
+            remedy += ", but keep DNS and load balancers from sending it requests before a failover"
+        return Finding.failed(obj, text, code="route-missing", remedy=remedy, suggestion=suggestion)
+
+
+def _service(cluster: ClusterView, key: _Key) -> Object:
+    namespace, name = key
+    return cluster.lookup.find("Service", name, namespace) or {}
+
+
+def _ports(service: Object) -> dict[int, Object]:
+    return {port["port"]: port for port in service["spec"].get("ports") or ()}
+
+
+def _routes(cluster: ClusterView) -> dict[str, Object]:
+    routes = list(cluster.inventory.ingresses)
+    for kind in ROUTE_KINDS:
+        routes += cluster.inventory.objects(GATEWAY_API, kind)
+    return {str(ObjectRef.of(route)): route for route in routes}
+
+
+def _targets(route: Object) -> Iterator[tuple[str, _Key]]:
+    for host, reference in route_references(route):
+        yield (
+            host,
+            (reference.get("namespace") or route["metadata"]["namespace"], reference["name"]),
+        )
+
+
+def _class_of(cluster: ClusterView, ingress: Object) -> Object | None:
+    classes = cluster.inventory.objects("networking.k8s.io", "IngressClass")
+    return ingresses.class_of(ingress, {name_of(obj): obj for obj in classes})
