@@ -8,8 +8,10 @@ from contextlib import suppress
 from functools import cached_property
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.dependencies.addresses import has_top_level_domain
 from pytest_k8sha.clusters.dependencies.edges import UnresolvedAddress
 from pytest_k8sha.clusters.dependencies.graph import parts_of
+from pytest_k8sha.clusters.dependencies.services import split_cluster_suffix
 from pytest_k8sha.clusters.dependencies.settings import config_map_names, settings
 from pytest_k8sha.core.errors import RequestError
 from pytest_k8sha.core.grouping import grouped
@@ -41,6 +43,8 @@ _ENGINES = re.compile(
 """Matches the servers and the dump programs of each database engine."""
 _DATABASE_HOST = re.compile(r"(PG|(DB|DATABASE|POSTGRES|MYSQL|MARIADB|MONGO(DB)?)_)HOST")
 _DUMP_PROGRAM = re.compile(r"pg_dump|pg_basebackup|mysqldump|mariadb-dump|mongodump")
+_HOST = r"([a-z0-9][a-z0-9.-]*)(?![^\s:;\"'])"
+_HOST_OPTION = rf"(?:{_DUMP_PROGRAM.pattern})[^|;&\n]*? (?:-h ?|--host[ =])[\"']?{_HOST}"
 _COPY_PROGRAM = re.compile(r"\b(tar|cp|rsync|zip)\b")
 _DESTINATION = re.compile(r"back-?up|dump|archive|\b(dest|destination|dst|target|repo|out)\b")
 """Matches the names and mount paths of volumes that receive backups."""
@@ -99,6 +103,7 @@ class BackupJob:
     def possible_sources(self) -> list[Claim]:
         """The claims that it may copy, although its settings do not show that."""
         has_outside_source = any(edge.port in DATA_PORTS for edge in self._outside_edges)
+        has_outside_source |= any(_is_outside(entry.host) for entry in self._other_databases)
         if self.dumped or has_outside_source:
             return []
         if not self._engines and any(claim.workload for claim in self.copied):
@@ -120,16 +125,21 @@ class BackupJob:
         if found or self.dumped or self.pod.get("hostAliases") or self.pod.get("dnsConfig"):
             return found
 
-        # The map ignores a single word in a variable such as PGHOST. For a dump, it is the database.
+        return [entry for entry in self._other_databases if not _is_outside(entry.host)]
+
+    @cached_property
+    def _other_databases(self) -> list[UnresolvedAddress]:
+        """The hosts in PGHOST, ``pg_dump -h`` and the like that are no Services. The map is unsure of these."""
         hosts = self._objects.shared(Hosts)
-        for key, value in self._variables.items():
-            host = value.partition(":")[0]
-            is_name = re.fullmatch(r"[a-z][a-z0-9-]*", host) and host != "localhost"
-            is_database = _DATABASE_HOST.fullmatch(key) and is_name and not is_redacted(host)
-            if is_database and not hosts.is_service(host, self.namespace):
-                found.append(
-                    UnresolvedAddress(self.name, host, "environment", key, is_certain=False)
-                )
+        found = []
+        for source, detail, key, text in self._settings:
+            pattern = f"^{_HOST}" if _DATABASE_HOST.fullmatch(key) else _HOST_OPTION
+            for host in re.findall(pattern, text.replace("\\\n", " ")):
+                is_local = host in {"localhost", "127.0.0.1"}
+                if not (is_local or is_redacted(host) or hosts.is_service(host, self.namespace)):
+                    found.append(
+                        UnresolvedAddress(self.name, host, source, detail, is_certain=False)
+                    )
         return found
 
     @cached_property
@@ -344,6 +354,11 @@ def is_object_store(claim: Claim) -> bool:
 def _stores_files(claim: Claim) -> bool:
     """Whether a claim belongs to a file server or an object store, to which a backup job may upload its result."""
     return is_object_store(claim) or claim.content is Content.FILES
+
+
+def _is_outside(host: str) -> bool:
+    _, cluster_suffix = split_cluster_suffix(host)
+    return has_top_level_domain(host) and not cluster_suffix
 
 
 def _engines_in(text: str) -> set[str | None]:
