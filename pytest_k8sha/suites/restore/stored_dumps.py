@@ -281,7 +281,7 @@ class _DumpRestore:
 
             subject = _subject(plan, ": restore time")
             took = Interval.exactly(sum(self.steps.values()))
-            remedy = "restore less data, use physical backups or snapshots, or relax the RTO"
+            remedy = "restore less data, use physical backups, or relax the RTO"
             within(self.judge, subject, took, self.rto, remedy, name=f"{plan}: restore time")
             login = database.login if isinstance(database, PodDatabase) else Login()
             server = Server(

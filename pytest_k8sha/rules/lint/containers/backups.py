@@ -268,7 +268,7 @@ def _dump_not_kept(
 
     storage = f"the temporary volume {mount.name}" if mount else "the container's file system"
     message = f"{command.program} writes to {storage}, and nothing copies the dump elsewhere: it is lost with the pod"
-    remedy = "write the dump to a PersistentVolumeClaim, or upload it"
+    remedy = "upload the dump to an object store outside the cluster"
     yield mistakes.INCOMPLETE_BACKUP.failed(
         "dump-not-kept", script.at(command), message, remedy, "error"
     )
