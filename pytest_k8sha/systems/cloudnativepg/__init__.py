@@ -10,7 +10,8 @@ SYSTEM = System(
             "postgresql.cnpg.io",
             ["backups", "clusters", "scheduledbackups"],
             ["availability", "restore"],
-        )
+        ),
+        ReadRule("barmancloud.cnpg.io", ["objectstores"], ["restore"]),
     ],
     provides=[
         DatabaseSystem(

@@ -3,7 +3,7 @@ source: https://github.com/cloudnative-pg/cloudnative-pg
 versions: [v1.22.0, v1.30.0]
 groups: [cnpg.io]
 page: databases.md
-read: pods by their labels, the servers by `psql` in them, and Cluster, Backup and ScheduledBackup
+read: pods by their labels, the servers by `psql` in them, and Cluster, Backup, ScheduledBackup and ObjectStore
 levels: [state, behaviour]
 ran: 1.30.2, which fails AVL-DBS-009
 assumed:
@@ -51,8 +51,16 @@ assumed:
     is: [minSyncReplicas, maxSyncReplicas, synchronous, primaryLease]
     at: https://github.com/cloudnative-pg/cloudnative-pg/blob/a95a534dbe0854495b863bbc1b7651f74d310916/internal/webhook/v1/cluster_webhook.go
     says: the webhook refuses more synchronous standbys than there are, a minimum above the maximum, and periods of the lease that do not fit
+  plugin_archive:
+    is: [barmanObjectName, serverName]
+    at: https://github.com/cloudnative-pg/plugin-barman-cloud/blob/9967e2caabf20362a5ac5812fc320b25e1f43a2d/internal/cnpgi/operator/config/config.go
+    says: the parameters of the Barman Cloud plugin; the server name defaults to the name of the Cluster
+  recovery_window:
+    is: ServerRecoveryWindow
+    at: https://github.com/cloudnative-pg/plugin-barman-cloud/blob/9967e2caabf20362a5ac5812fc320b25e1f43a2d/internal/cnpgi/instance/recovery_window.go
+    says: the first and last base backup in the catalog of each server name; both are absent if it has none
 not_judged:
-- the content of the object store, and the ObjectStore of the Barman Cloud plugin
+- the content of the object store
 - a replica cluster, in which no server accepts writes
 - AVL-DBS-009 fails even with synchronous replication; no write is lost, but the operator does not replace a primary that reaches no replica
 - CloudNativePG's PostgreSQL images were not run

@@ -3,25 +3,26 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.disaster_recovery.backup.coverage.recency import recency
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
+    OUTSIDE,
     RECENT,
     BackupTool,
     Coverage,
     State,
 )
 from pytest_k8sha.extension import labels_of, name_of, value_at
+from pytest_k8sha.systems.cloudnativepg.archives import archive_of
 from pytest_k8sha.systems.cloudnativepg.checks import (
-    BACKUPS_FAIL,
     FAILED_PHASES,
     GROUP,
-    can_back_up,
-    cron_expression,
     last_success,
 )
+from pytest_k8sha.systems.cloudnativepg.recovery_points import ScheduledBackup
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
@@ -48,70 +49,70 @@ def _coverage(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Cove
     }
     schedules = by_cluster("ScheduledBackup")
     backups = by_cluster("Backup")
-    for claim in claims:
-        key = (claim.namespace, labels_of(claim.obj)[CLUSTER])
+    by_database = grouped(
+        ((claim.namespace, labels_of(claim.obj)[CLUSTER]), claim) for claim in claims
+    )
+    for key, own_claims in by_database.items():
         if key not in databases:
             continue
 
-        own_schedules = schedules.get(key, [])
         own_backups = backups.get(key, [])
-        active = [schedule for schedule in own_schedules if not schedule["spec"].get("suspend")]
-        for schedule in active:
-            yield _scheduled(objects, claim, databases[key], schedule, own_backups)
-        if not active:
-            yield _unscheduled(objects, claim, databases[key], own_schedules, own_backups)
-
-
-def _scheduled(
-    objects: ClusterObjects,
-    claim: Claim,
-    database: Object,
-    schedule: Object,
-    backups: Sequence[Object],
-) -> Coverage:
-    """Returns the answer of one active ScheduledBackup."""
-    name = f"ScheduledBackup {name_of(schedule)}"
-    if can_back_up(database, schedule):
-        state = State.COVERED
-        reason = f"{name} backs up the database"
-    else:
-        state = State.UNKNOWN
-        reason = f"{name} selects the Cluster, which shows no configuration for its method"
-    answer = Coverage(claim, state, reason, schedule=schedule, reported_as=(database, BACKUPS_FAIL))
-
-    result = recency(
-        objects,
-        cron_expression(schedule),
-        last_success=last_success(database, backups),
-        since=max(obj["metadata"]["creationTimestamp"] for obj in (database, schedule)),
-    )
-    remedy = "correct what the status of the Cluster's Backups or the operator's log reports"
-    return result.applied_to(answer, remedy)
+        own_schedules = [
+            ScheduledBackup(objects, obj, databases[key], own_backups)
+            for obj in schedules.get(key, [])
+        ]
+        for claim in own_claims:
+            for schedule in own_schedules:
+                yield schedule.coverage(claim)
+            if not own_schedules:
+                yield _unscheduled(objects, claim, databases[key], own_backups)
 
 
 def _unscheduled(
-    objects: ClusterObjects,
-    claim: Claim,
-    database: Object,
-    schedules: Sequence[Object],
-    backups: Sequence[Object],
+    objects: ClusterObjects, claim: Claim, database: Object, backups: Sequence[Object]
 ) -> Coverage:
-    """Returns the answer for a Cluster without an active ScheduledBackup."""
-    if schedules:
-        name = f"ScheduledBackup {claim.namespace}/{name_of(schedules[0])}"
-        remedy = f"set spec.suspend of {name} to false"
-        return Coverage(claim, State.INACTIVE, f"{name} is suspended", remedy, schedules[0])
+    """Returns the answer for a Cluster without a ScheduledBackup."""
+    try:
+        archive = archive_of(objects, database)
+    except K8shaError:  # only the place is unknown then
+        archive = None
+
+    last = last_success(database, backups)
+    answer = Coverage(
+        claim,
+        State.NOT_SELECTED,
+        "it has no ScheduledBackup",
+        saved_by="CloudNativePG Backups without a schedule" if last else "",
+        last_success=last,
+        store=archive.store(objects) if archive else None,
+    )
 
     usable = [b for b in backups if value_at(b, "status.phase") not in FAILED_PHASES]
     if any(objects.age(backup["metadata"]["creationTimestamp"]) < RECENT for backup in usable):
         reason = "it has a recent Backup, but no ScheduledBackup"
-        return Coverage(claim, State.UNKNOWN, reason)
-    if value_at(database, "spec.replica"):
+        return replace(answer, state=State.UNKNOWN, reason=reason)
+    if _is_replica(database):
         reason = "it is a replica cluster, whose source may have the backups"
         return Coverage(claim, State.UNKNOWN, reason)
 
-    remedy = "configure an object store or volume snapshots for the Cluster, and create a ScheduledBackup"
-    return Coverage(claim, State.NOT_SELECTED, "it has no ScheduledBackup", remedy)
+    remedy = (
+        "create a ScheduledBackup with immediate: true, and the method of the Cluster's archive"
+    )
+    if archive is None:
+        remedy = f"configure {OUTSIDE} for the Cluster, and create a ScheduledBackup"
+    elif not (last or archive.last_base_backup):
+        answer = replace(
+            answer, reason=f"{answer.reason}, and no base backup to replay its archived WAL on"
+        )
+    return replace(answer, remedy=remedy)
+
+
+def _is_replica(database: Object) -> bool:
+    """A promoted Cluster keeps its section ``replica``."""
+    replica = value_at(database, "spec.replica") or {}
+    if "enabled" in replica:
+        return bool(replica["enabled"])
+    return bool(replica) and replica.get("primary") != (replica.get("self") or name_of(database))
 
 
 BACKUP_TOOLS = [BackupTool("CloudNativePG", _coverage, _is_claim_of_cluster, GROUP)]

@@ -125,7 +125,7 @@ def results(
 
     problems = [*_archiving_failures(database), *_last_backup_failures(database, backups)]
     last = last_success(database, backups)
-    if not (schedules or last or _methods(database)):
+    if not (schedules or last or configured_methods(database)):
         reason = "CloudNativePG is not configured to back it up; backups by other tools are not seen here"
         return problems or [Finding.skipped(database, reason)]
 
@@ -148,11 +148,11 @@ def _status(obj: Object) -> Object:
     return obj.get("status") or {}
 
 
-def _method(obj: Object) -> str:
+def method_of(obj: Object) -> str:
     return str(obj["spec"].get("method") or DEFAULT_METHOD)
 
 
-def _methods(database: Object) -> set[str]:
+def configured_methods(database: Object) -> set[str]:
     """Returns the backup methods that a Cluster is configured for. A plugin counts only if it archives WAL."""
     methods = {DEFAULT_METHOD, "volumeSnapshot"} & set(database["spec"].get("backup") or {})
     return methods | {"plugin" for plugin in _plugins(database) if plugin.get("isWALArchiver")}
@@ -160,10 +160,10 @@ def _methods(database: Object) -> set[str]:
 
 def can_back_up(database: Object, schedule: Object) -> bool:
     """Whether a Cluster is configured for the method of a ScheduledBackup."""
-    method = _method(schedule)
+    method = method_of(schedule)
     if method == "plugin":
         return bool(_plugins(database))
-    return method in _methods(database)
+    return method in configured_methods(database)
 
 
 def _plugins(database: Object) -> list[Object]:
@@ -218,7 +218,7 @@ def last_success(database: Object, backups: Sequence[Object], method: str = "") 
     times = [
         _status(backup).get("stoppedAt") or backup["metadata"]["creationTimestamp"]
         for backup in backups
-        if _status(backup).get("phase") == "completed" and method in {"", _method(backup)}
+        if _status(backup).get("phase") == "completed" and method in {"", method_of(backup)}
     ]
     if method:
         times.append((status.get("lastSuccessfulBackupByMethod") or {}).get(method, ""))
@@ -253,9 +253,9 @@ def _scheduling_failures(
         )
 
     # A backup by one method must not hide that the schedule of another is overdue.
-    several_methods = len({_method(schedule) for schedule in active}) > 1
+    several_methods = len({method_of(schedule) for schedule in active}) > 1
     for schedule in active:
-        last = last_success(database, backups, _method(schedule) if several_methods else "")
+        last = last_success(database, backups, method_of(schedule) if several_methods else "")
         yield from _schedule_failures(database, schedule, last, backups)
 
 
@@ -287,7 +287,7 @@ def _schedule_failures(
 ) -> Iterator[Finding]:
     """Checks that a ScheduledBackup can run, and that the ``last`` successful backup is not overdue for it."""
     name = schedule["metadata"]["name"]
-    method = _method(schedule)
+    method = method_of(schedule)
     expression = schedule["spec"]["schedule"]
     if not can_back_up(database, schedule):
         message = f"ScheduledBackup {name} uses the method {method}, which the Cluster is not configured for"

@@ -111,7 +111,24 @@ assumed:
     is: StringArray
     at: pkg/cmd/util/flag/array.go
     says: a second `--features` replaces the first
+  uploaded_claim:
+    is: [SourcePVC, SourceNamespace, PVCUIDLabel]
+    at: pkg/backup/actions/csi/pvc_action.go
+    says: how a DataUpload names the claim whose snapshot it moved
+  restored_files:
+    is: [SnapshotID, PVCUIDLabel]
+    at: pkg/podvolume/restorer.go
+    says: a PodVolumeRestore names the snapshot of a PodVolumeBackup, and the claim that it fills
+  downloaded_claim:
+    is: [TargetVolume, SourceNamespace]
+    at: pkg/restore/actions/csi/pvc_action.go
+    says: how a DataDownload names the claim that was saved
+  snapshot_counts:
+    is: [volumeSnapshotsCompleted, csiVolumeSnapshotsCompleted]
+    at: pkg/apis/velero/v1/backup_types.go
+    says: a Backup counts its snapshots without naming their volumes, and omits a count of 0
 not_judged:
+- without a restore plan, which volumes the snapshots of a Backup are of, and restores from the snapshots of a provider
 - strategic merge patches of resource modifiers, which are refused
 - snapshots of volumes in a trial restore beside the application, which restores none
 - CSI snapshots were not run, and the plugin for AWS took its snapshots from a simulated EC2 API; only file system backups restored real data

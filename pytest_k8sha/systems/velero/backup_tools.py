@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from difflib import SequenceMatcher
 from functools import cached_property
 from typing import TYPE_CHECKING
@@ -10,17 +11,23 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.disaster_recovery.backup.coverage.objects import REDACTED, is_redacted
+from pytest_k8sha.disaster_recovery.backup.coverage.obstacles import missing_secret
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
+    OUTSIDE,
     RECENT,
     BackupTool,
     Coverage,
     State,
+    Store,
 )
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.extension import labels_of, name_of, value_at
 from pytest_k8sha.systems.velero import last_success, policies
 from pytest_k8sha.systems.velero.installation import GROUP, Installation, started
 from pytest_k8sha.systems.velero.namespace_backup import VeleroBackup
+from pytest_k8sha.systems.velero.recovery_points.evidence import BackupEvidence, may_hold
+from pytest_k8sha.systems.velero.recovery_points.locations import store_of
+from pytest_k8sha.systems.velero.recovery_points.restores import CompletedRestores
 from pytest_k8sha.systems.velero.schedules import template_of
 from pytest_k8sha.systems.velero.scope import (
     NAMESPACES,
@@ -54,6 +61,11 @@ def _coverage(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Cove
     if not objects.serves(GROUP, "Schedule"):
         return
 
+    restores = CompletedRestores(objects)
+    yield from map(restores.added_to, _answers(objects, claims))
+
+
+def _answers(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Coverage]:
     namespaces = {name_of(obj): obj for obj in objects.list("", "Namespace")}
     installations: dict[str, Installation] = {}
     schedules = []
@@ -65,44 +77,53 @@ def _coverage(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Cove
     # What is known of a namespace as a whole is computed once, however many claims it has.
     names = {claim.namespace for claim in claims}
     including = {name: [s for s in schedules if s.may_include(name)] for name in names}
-    unscheduled = _with_unscheduled_backups(objects, names)
-    misnamed = {name: _misnamed(name, schedules) for name in names}
-    omissions: dict[str, Method] = {}
+    unscheduled = _unscheduled_backups(objects, names)
+    omissions: dict[str, Coverage | None] = {}
 
     for claim in claims:
         for schedule in including[claim.namespace]:
             yield schedule.coverage(claim)
 
-        if claim.namespace in unscheduled:
-            reason = "it may be in a recent Velero Backup that no Schedule created"
-            yield Coverage(claim, State.UNKNOWN, reason)
+        for backup, store in unscheduled[claim.namespace]:
+            if may_hold(objects, backup, claim):
+                reason = "it may be in a recent Velero Backup that no Schedule created"
+                yield Coverage(
+                    claim, State.UNKNOWN, reason, store=store if store.is_in_cluster else None
+                )
 
-        mistake = misnamed[claim.namespace]
-        if mistake:
-            yield Coverage(claim, *mistake)
-        elif not including[claim.namespace]:
-            if claim.namespace not in omissions:
-                omissions[claim.namespace] = _omission(claim, schedules)
-            yield Coverage(claim, *omissions[claim.namespace])
+        if claim.namespace not in omissions:
+            omissions[claim.namespace] = _misnamed(claim, schedules)
+            if not (omissions[claim.namespace] or including[claim.namespace]):
+                omissions[claim.namespace] = _omission(objects, claim, schedules)
+
+        omission = omissions[claim.namespace]
+        if omission:
+            yield replace(omission, claim=claim)
 
 
-def _with_unscheduled_backups(objects: ClusterObjects, namespaces: set[str]) -> set[str]:
-    """Returns the namespaces that a recent Backup without a Schedule may include. A pipeline may create those."""
-    found: set[str] = set()
+def _unscheduled_backups(
+    objects: ClusterObjects, namespaces: set[str]
+) -> dict[str, list[tuple[Object, Store]]]:
+    """Returns the recent Backups without a Schedule that may include each namespace. A pipeline may create those."""
+    found: dict[str, list[tuple[Object, Store]]] = {name: [] for name in namespaces}
     for backup in objects.list(GROUP, "Backup"):
         if "velero.io/schedule-name" in labels_of(backup) or objects.age(started(backup)) > RECENT:
             continue
-        if value_at(backup, "status.phase") in {"Failed", "FailedValidation"}:
+        if value_at(backup, "status.phase") in {"Failed", "FailedValidation", "Deleting"}:
             continue
 
         spec = backup.get("spec") or {}
+        store = store_of(Installation(objects, backup["metadata"]["namespace"]), spec)
         is_unknown = has_redacted_scope(spec)
-        found.update(name for name in namespaces if is_unknown or includes(spec, name))
+        for name in namespaces:
+            if is_unknown or includes(spec, name):
+                found[name].append((backup, store))
     return found
 
 
-def _misnamed(namespace: str, schedules: Sequence[_Schedule]) -> Method | None:
-    """Finds a Schedule that leaves out a namespace, and names a similar one that does not exist."""
+def _misnamed(claim: Claim, schedules: Sequence[_Schedule]) -> Coverage | None:
+    """Finds a Schedule that leaves out the namespace of a claim, and names a similar one that does not exist."""
+    namespace = claim.namespace
     for schedule in schedules:
         if not schedule.missing or schedule.may_include(namespace) or schedule.excludes(namespace):
             continue
@@ -111,24 +132,27 @@ def _misnamed(namespace: str, schedules: Sequence[_Schedule]) -> Method | None:
             if _resembles(name, namespace):
                 reason = f"{schedule.name} {describe_missing([name])}, instead of {namespace}"
                 remedy = f"replace {name} with {namespace} in {NAMESPACES} of {schedule.name}"
-                return Method(State.MISNAMED, reason, remedy)
+                return Coverage(
+                    claim, State.MISNAMED, reason, remedy, store=schedule.store_for(claim)
+                )
     return None
 
 
-def _omission(claim: Claim, schedules: Sequence[_Schedule]) -> Method:
+def _omission(objects: ClusterObjects, claim: Claim, schedules: Sequence[_Schedule]) -> Coverage:
     """Says why no Schedule includes the namespace of a claim, and which one to change."""
     namespace = claim.namespace
     reason = f"no Velero Schedule includes the namespace {namespace}"
 
     for schedule in schedules:
         if schedule.excludes(namespace):
+            reason += f"; {schedule.name} excludes it"
             remedy = f"change spec.template.excludedNamespaces of {schedule.name} so that it does not match {namespace}"
-            return Method(State.EXCLUDED, f"{reason}; {schedule.name} excludes it", remedy)
+            return Coverage(claim, State.EXCLUDED, reason, remedy, store=schedule.store_for(claim))
 
     # Of the Schedules that work, one with a missing namespace may be the one that was meant.
     for schedule in sorted(schedules, key=lambda s: (s.is_failing, not s.missing)):
-        answer = schedule.coverage(claim)
-        if answer.state > State.UNKNOWN and not answer.is_overdue:
+        store = schedule.store_for(claim)
+        if schedule.method(claim).state > State.UNKNOWN or (store and store.is_in_cluster):
             continue
 
         remedy = f"add {namespace} to {NAMESPACES} of {schedule.name}"
@@ -137,10 +161,23 @@ def _omission(claim: Claim, schedules: Sequence[_Schedule]) -> Method:
         if schedule.missing:
             reason += f"; {schedule.name} {describe_missing(schedule.missing)}"
             remedy += f"; it {describe_missing(schedule.missing)}"
-        return Method(State.NOT_SELECTED, reason, remedy)
+        return Coverage(claim, State.NOT_SELECTED, reason, remedy, store=store)
 
-    remedy = f"create a Velero Schedule that includes {namespace}, with volume snapshots or File System Backup"
-    return Method(State.NOT_SELECTED, reason, remedy)
+    remedy = (
+        f"create a Velero Schedule that includes {namespace}, with File System Backup or snapshotMoveData, and a "
+        f"storage location in {OUTSIDE}"
+    )
+    return Coverage(claim, State.NOT_SELECTED, reason, remedy, store=objects.shared(_best_location))
+
+
+def _best_location(objects: ClusterObjects) -> Store | None:
+    """Returns the writable storage location that survives the largest loss."""
+    stores = []
+    for location in objects.list(GROUP, "BackupStorageLocation"):
+        if value_at(location, "spec.accessMode") != "ReadOnly":
+            velero = Installation(objects, location["metadata"]["namespace"])
+            stores.append(store_of(velero, {"storageLocation": name_of(location)}))
+    return min(stores, key=lambda store: store.survives, default=None)
 
 
 def _resembles(missing: str, namespace: str) -> bool:
@@ -165,6 +202,7 @@ class _Schedule:
         self.name = f"Schedule {velero.namespace}/{name_of(obj)}"
         self.template = template_of(obj)
         self.is_redacted = has_redacted_scope(self.template)
+        self.evidence = BackupEvidence(velero, obj)
 
     @cached_property
     def missing(self) -> list[str]:
@@ -180,7 +218,8 @@ class _Schedule:
 
     def coverage(self, claim: Claim) -> Coverage:
         """Returns what the Schedule does with a claim, provided that it includes its namespace."""
-        state, reason, remedy = self._method(claim)
+        method = self.method(claim)
+        state, reason, remedy = method
         answer = Coverage(
             claim,
             state,
@@ -190,7 +229,11 @@ class _Schedule:
             reported_as=(self.obj, last_success.OVERDUE),
         )
         recency = last_success.for_namespaces(self._recency, self._last_backup, [claim.namespace])
-        return recency.applied_to(answer, self._repair)
+        return self.evidence.applied_to(recency.applied_to(answer, self._repair), method)
+
+    def store_for(self, claim: Claim) -> Store | None:
+        """Returns where the Schedule would keep the data of a claim, if it included its namespace."""
+        return self.evidence.store(claim, self.method(claim))
 
     @cached_property
     def _last_backup(self) -> Object | None:
@@ -208,7 +251,7 @@ class _Schedule:
     def _repair(self) -> str:
         return last_success.remedy_for(self.velero, self.obj)
 
-    def _method(self, claim: Claim) -> Method:
+    def method(self, claim: Claim) -> Method:
         if self.is_redacted:
             return self._method_from_counts(claim)
 
@@ -325,6 +368,7 @@ class _Schedule:
             return Method(State.UNKNOWN, f"has storage settings that {REDACTED}")
 
         location = locations.get(name)
+        secret = value_at(location, "spec.credential.name")
         if location is None:
             problem, remedy = "does not exist", "create it"
         elif value_at(location, "spec.accessMode") == "ReadOnly":
@@ -334,6 +378,15 @@ class _Schedule:
             )
         elif value_at(location, "status.phase") == "Unavailable":
             problem, remedy = "is unavailable", "correct what its status.message reports"
+        elif (
+            secret
+            and not is_redacted(secret)
+            and missing_secret(self.velero.objects, self.velero.namespace, secret)
+        ):
+            problem, remedy = (
+                f"lacks its Secret {secret}",
+                "create that, or correct spec.credential",
+            )
         else:
             return None
 

@@ -109,8 +109,8 @@ def recency_of(velero: Installation, schedule: Object) -> Recency:
         return result
 
     failure = f"its last Backup {name_of(failed)} {_failure_of(velero, failed)}"
-    if completed and not successes:
-        # Waiting does not help a new Schedule whose Backups complete, but are empty or expire.
+    if not successes:
+        # Waiting does not help a new Schedule whose Backups fail, are empty or expire.
         return Recency(f"it has no usable backup; {failure}", is_overdue=True)
     return replace(result, problem=f"{result.problem}; {failure}" if result.problem else failure)
 

@@ -1,4 +1,4 @@
-"""The rules of ``k8sha lint`` for the selectors and hooks of Velero's Schedules."""
+"""The rules of ``k8sha lint`` for the selectors, volumes and hooks of Velero's Schedules."""
 
 from __future__ import annotations
 
@@ -10,10 +10,25 @@ from pytest_k8sha.extension import FieldPath, LintRules, labels_of, lint_rule, s
 from pytest_k8sha.rules.lint.containers.backups import HIDDEN_FAILURE, script_mistakes
 from pytest_k8sha.rules.lint.containers.pods import Pod, script_of
 from pytest_k8sha.rules.lint.for_systems.mistakes import INCOMPLETE_BACKUP
-from pytest_k8sha.systems.velero.template import includes
+from pytest_k8sha.systems.velero.template import CLAIMS, Choice, includes
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Finding, Object, Scope
+
+_FILTERS = (
+    "includedResources",
+    "includedNamespaceScopedResources",
+    "excludedResources",
+    "excludedNamespaceScopedResources",
+)
+_PLURALS = {
+    "po": "pods",
+    "pod": "pods",
+    "pvc": CLAIMS,
+    "persistentvolumeclaim": CLAIMS,
+    "pv": "persistentvolumes",
+    "persistentvolume": "persistentvolumes",
+}
 
 
 def _pods(scope: Scope, *filters: Object) -> list[Pod]:
@@ -47,6 +62,59 @@ def _schedule(schedule: Object, scope: Scope) -> Iterator[Finding]:
             for number, hook in enumerate(resource.get(phase) or []):
                 location = at / "hooks" / "resources" / index / phase / number / "exec"
                 yield from _hook_mistakes(hook, pods, location)
+
+
+@lint_rule(INCOMPLETE_BACKUP, kinds=[("velero.io", "Schedule"), ("velero.io", "Backup")])
+def _no_volume_data(obj: Object, scope: Scope) -> Iterator[Finding]:
+    """Yields a finding if a backup asks for the data of volumes, and another of its settings prevents that."""
+    path = ("spec", "template") if obj["kind"] == "Schedule" else ("spec",)
+    template = value_at(obj, ".".join(path)) or {}
+    at = FieldPath(obj, path)
+    if template.get("resourcePolicy"):  # its rules take precedence
+        return
+
+    copies_all = template.get("defaultVolumesToFsBackup") or template.get("defaultVolumesToRestic")
+    copies_files = copies_all or any(_opts_in(pod) for pod in _pods(scope, template))
+    has_no_snapshots = template.get("snapshotVolumes") is False
+    if template.get("snapshotMoveData") and has_no_snapshots and not copies_files:
+        if template.get("defaultVolumesToFsBackup") is False:  # otherwise the server decides
+            message = (
+                "it moves the data of snapshots, but takes none, so its backups hold no volume data"
+            )
+            yield INCOMPLETE_BACKUP.failed(
+                "no-volume-data", at / "snapshotVolumes", message, "set it to true"
+            )
+        return
+
+    filters = {
+        field: [_plural(name) for name in template[field]]
+        for field in _FILTERS
+        if template.get(field)
+    }
+    choice = Choice.of(filters)
+    takes_volumes = choice.takes_resource(CLAIMS) or "persistentvolumes" in choice.included
+    if not copies_files or not takes_volumes or choice.takes_resource("pods"):
+        return
+
+    field = next(
+        name for name in filters if not Choice.of({name: filters[name]}).takes_resource("pods")
+    )
+    message = "it leaves out pods, and File System Backup copies a volume only through its pod, so no files are saved"
+    remedy = (
+        f"add pods to {field}" if field.startswith("included") else f"make {field} not match pods"
+    )
+    yield INCOMPLETE_BACKUP.failed("no-volume-data", at / field, message, remedy)
+
+
+def _opts_in(pod: Pod) -> bool:
+    template = value_at(pod.owner, "spec.template") or pod.owner
+    return "backup.velero.io/backup-volumes" in (value_at(template, "metadata.annotations") or {})
+
+
+def _plural(resource: str) -> str:
+    """Resolves the other names of pods, claims and volumes, for which Velero asks the cluster."""
+    name = resource.lower().removesuffix(".").removesuffix(".v1")
+    return _PLURALS.get(name, name)
 
 
 def _selects_no_data(selector: Object, pods: list[Pod], scope: Scope) -> bool:

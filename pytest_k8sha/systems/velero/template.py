@@ -136,7 +136,7 @@ def _mounts(pod: Mapping[str, Any], claim: Key) -> bool:
 
 def _resource(resource: str, kinds: Iterable[Kind]) -> str:
     """Resolves a resource name in a template to the first matching resource of the cluster, with its group."""
-    name, _, group = resource.partition(".")
+    name, _, group = resource.lower().partition(".")
     matching = (
         k
         for k in kinds

@@ -12,12 +12,13 @@ from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pytest_k8sha.disaster_recovery.backup.coverage.objects import REDACTED, is_redacted
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import State
+from pytest_k8sha.disaster_recovery.backup.coverage.tools import OUTSIDE, State
 from pytest_k8sha.extension import annotations_of, labels_of, name_of, value_at
 from pytest_k8sha.systems.velero.template import LEFT_OUT
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
+    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
     from pytest_k8sha.extension import Object
     from pytest_k8sha.systems.velero.installation import Installation
     from pytest_k8sha.systems.velero.template import Choice
@@ -45,6 +46,11 @@ class Method(NamedTuple):
     state: State
     reason: str
     remedy: str = ""
+
+
+COPIES_FILES = Method(State.COVERED, "copies the files of the volume")
+TAKES_CSI_SNAPSHOTS = Method(State.COVERED, "takes CSI snapshots of the volume")
+MOVES_SNAPSHOTS = Method(State.COVERED, "moves the data of CSI snapshots of the volume")
 
 
 class VolumeMethods:
@@ -110,7 +116,7 @@ class VolumeMethods:
         """Judges File System Backup, which reads the volume through one of these pods."""
         limit = file_backup_limit(volume)
         if limit:
-            remedy = f"{limit} needs another method: dump the data with a CronJob, or move it to a CSI volume"
+            remedy = f"{limit} needs another method: dump the data to {OUTSIDE} with a CronJob, or move it to a CSI volume"
             return Method(State.NO_DATA, f"uses File System Backup, which skips {limit}", remedy)
         if not self.velero.has_node_agent:
             reason = "uses File System Backup, but Velero has no node agent"
@@ -137,7 +143,7 @@ class VolumeMethods:
             remedy = "give the DaemonSet node-agent the tolerations and node selector to run on that node"
             return Method(State.NO_DATA, reason, remedy)
 
-        return Method(State.COVERED, "copies the files of the volume")
+        return COPIES_FILES
 
     def _includes(self, pod: Object) -> bool:
         labels = labels_of(pod)
@@ -162,7 +168,7 @@ class VolumeMethods:
             reason = f"takes CSI snapshots, but the driver {driver} has no VolumeSnapshotClass"
             remedy = (
                 f"if {driver} supports snapshots, create a VolumeSnapshotClass for it with the label "
-                f"{SNAPSHOT_CLASS}=true; otherwise {self._use_files(claim)}"
+                f"{SNAPSHOT_CLASS}=true, and use snapshotMoveData; otherwise {self._use_files(claim)}"
             )
             return Method(State.NO_DATA, reason, remedy)
 
@@ -178,7 +184,7 @@ class VolumeMethods:
             reason = "moves snapshot data, but Velero has no node agent"
             return Method(State.NO_DATA, reason, _INSTALL_AGENT)
 
-        return Method(State.COVERED, "takes CSI snapshots of the volume")
+        return MOVES_SNAPSHOTS if moves_data else TAKES_CSI_SNAPSHOTS
 
     def _provider_snapshot(self, claim: Claim, volume: Object) -> Method:
         """Judges the snapshots that the plugin of a VolumeSnapshotLocation takes of a PersistentVolume."""
@@ -241,14 +247,12 @@ class VolumeMethods:
             return Method(State.EXCLUDED, reason, remedy)
         if not claim.pods:
             reason = f"{why}, and File System Backup needs a pod that mounts the volume"
-            remedy = (
-                f"enable volume snapshots for {self.name}, or delete the claim if it is not needed"
-            )
+            remedy = f"enable CSI snapshots with snapshotMoveData for {self.name}, or delete the claim if it is not needed"
             return Method(State.NO_DATA, reason, remedy)
 
         limit = file_backup_limit(volume)
         if limit:
-            remedy = "dump the data with a CronJob, or move it to a volume that has snapshots"
+            remedy = f"dump the data to {OUTSIDE} with a CronJob, or move it to a CSI volume with a file system"
             return Method(State.NO_DATA, f"{why}, and File System Backup skips {limit}", remedy)
 
         reason = f"{why}, and no pod names the volume in the annotation {OPT_IN}"
@@ -279,6 +283,21 @@ def file_backup_limit(volume: Object) -> str:
         return "a hostPath volume"
     if volume["spec"].get("volumeMode") == "Block":
         return "a block volume"
+    return ""
+
+
+def snapshot_class_of(objects: ClusterObjects, claim: Claim, schedule: Object) -> str:
+    """Returns the VolumeSnapshotClass that an annotation or a label chooses for a claim. Empty if none does."""
+    driver = value_at(claim.volume, "spec.csi.driver")
+    named = annotations_of(claim.obj).get(SNAPSHOT_CLASS) or annotations_of(schedule).get(
+        f"{SNAPSHOT_CLASS}_{driver}"
+    )
+    if named:
+        return named
+
+    for obj in objects.list("snapshot.storage.k8s.io", "VolumeSnapshotClass"):
+        if obj.get("driver") == driver and SNAPSHOT_CLASS in labels_of(obj):
+            return name_of(obj)
     return ""
 
 

@@ -30,7 +30,7 @@ _PLUGIN_LIST = re.compile(r"--((en|dis)able-admission-plugins|authorization-mode
 _PUBLIC_ANNOTATION = re.compile(
     r"([^/]+\.)?(kubernetes\.io|k8s\.io|x-k8s\.io|k8sha\.dev)/.*"
     r"|(.*/)?(release-name|release-namespace|resource-policy|tracking-id|sync-options|hook|prune|ssa|inject|owner|team)"
-    r"|.*/backup-volumes(-excludes)?"
+    r"|.*/backup-volumes(-excludes)?|.*/(pvc-name|backupcommand-container|file-extension)"
 )
 # Annotations whose value is always kept.
 _VERBATIM_ANNOTATION = re.compile(

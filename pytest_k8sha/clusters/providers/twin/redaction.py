@@ -29,6 +29,7 @@ These parts have rules of their own:
 * The keys of maps, booleans, and an object's name and labels are kept.
 * Secrets and ConfigMaps keep their keys, with empty values.
 * Annotations and command lines: see `placeholders.annotation` and `placeholders.command_line`.
+* The objects of backup tools keep some more fields: see `backup_fields`.
 * CustomResourceDefinitions and admission policies: see `_Redaction._definition` and `_policy`.
 """
 
@@ -41,7 +42,7 @@ from functools import lru_cache
 from typing import Any
 
 from pytest_k8sha.clusters.kube.resources import PAGE
-from pytest_k8sha.clusters.providers.twin import placeholders
+from pytest_k8sha.clusters.providers.twin import backup_fields, placeholders
 from pytest_k8sha.clusters.providers.twin.placeholders import placeholder
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
 from pytest_k8sha.core.kubernetes.objects import Object, group_of, value_at
@@ -180,7 +181,7 @@ class _Redaction:
                 result[key] = self._value(value, "", _Mode.UNKNOWN)
             else:
                 result[key] = self._value(value, key, mode)
-        return result
+        return backup_fields.restore(obj, result) if mode is _Mode.UNKNOWN else result
 
     def _definition(self, spec: Object) -> Object:
         """Redacts the spec of a CustomResourceDefinition. Its schemas get the mode of the kind that

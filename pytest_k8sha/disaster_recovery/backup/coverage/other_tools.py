@@ -12,11 +12,10 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.containers import long_running
-from pytest_k8sha.core.kubernetes.objects import group_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.objects import group_of, name_of
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.disaster_recovery.backup.coverage.claims import Content
 from pytest_k8sha.disaster_recovery.backup.coverage.cronjobs import is_backup_container
-from pytest_k8sha.disaster_recovery.backup.coverage.objects import is_redacted
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
     BACKUP_TOOLS,
     BackupTool,
@@ -33,8 +32,6 @@ _BACKUP_VARIABLE = re.compile(r"BACKUP|BACKREST|BARMAN|^WAL[EG]_|^WAL_\w+_BUCKET
 
 
 def _coverage(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Coverage]:
-    yield from _volsync_coverage(objects, claims)
-
     installed = _installed(objects)
     if installed:
         reason = f"it may be backed up by {listed(installed)}, whose schedules k8sha does not read"
@@ -55,25 +52,6 @@ def _coverage(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Cove
         if sign:
             for claim in own_claims:
                 yield Coverage(claim, State.UNKNOWN, f"it may make its own backups: {sign}")
-
-
-def _volsync_coverage(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Coverage]:
-    """A ReplicationSource of VolSync copies only the claim that it names, in its own namespace."""
-    try:
-        sources = objects.list("volsync.backube", "ReplicationSource")
-    except K8shaError as error:
-        reason = f"it may be backed up by VolSync, whose ReplicationSources are not known: {error}"
-        for claim in claims:
-            yield Coverage(claim, State.UNKNOWN, reason)
-        return
-
-    by_namespace = grouped((source["metadata"].get("namespace"), source) for source in sources)
-    for claim in claims:
-        for source in by_namespace.get(claim.namespace, ()):
-            name = value_at(source, "spec.sourcePVC")
-            if name == claim.name or is_redacted(name):
-                reason = f"it may be backed up by VolSync; k8sha does not evaluate ReplicationSource {name_of(source)}"
-                yield Coverage(claim, State.UNKNOWN, reason, schedule=source)
 
 
 def _installed(objects: ClusterObjects) -> list[str]:

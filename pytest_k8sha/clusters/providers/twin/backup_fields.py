@@ -1,0 +1,60 @@
+"""The fields of backup tools that a snapshot keeps: which claim was saved, when, and on which host.
+
+Their names, such as ``result`` and ``paths``, are too common to be kept in every kind.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Any
+
+from pytest_k8sha.clusters.providers.twin import placeholders
+from pytest_k8sha.core.kubernetes.objects import Object, group_of
+
+_FIELDS = {
+    "velero.io/Backup": "status.expiration",
+    "velero.io/BackupStorageLocation": "spec.config.s3Url spec.config.storeEndpoint spec.config.region",
+    "velero.io/DataDownload": "spec.sourceNamespace spec.targetVolume.pvc",
+    "velero.io/DataUpload": "spec.sourceNamespace spec.sourcePVC",
+    "velero.io/PodVolumeBackup": "spec.volume",
+    "postgresql.cnpg.io/Backup": "status.serverName",
+    "postgresql.cnpg.io/Cluster": (
+        "spec.backup.barmanObjectStore.endpointURL spec.backup.barmanObjectStore.serverName "
+        "spec.plugins.parameters.barmanObjectName spec.plugins.parameters.serverName "
+        "status.lastSuccessfulBackupByMethod.barmanObjectStore status.lastSuccessfulBackupByMethod.volumeSnapshot"
+    ),
+    "barmancloud.cnpg.io/ObjectStore": "spec.configuration.endpointURL",
+    "volsync.backube/ReplicationSource": (
+        "spec.sourcePVC spec.restic.repository spec.rclone.rcloneConfig spec.rsync.address spec.rsyncTLS.address "
+        "status.lastSyncDuration status.latestMoverStatus.result"
+    ),
+    "k8up.io/Schedule": (
+        "spec.backup.schedule spec.backend.s3.endpoint spec.backend.rest.url spec.backup.backend.s3.endpoint "
+        "spec.backup.backend.rest.url"
+    ),
+    "k8up.io/Snapshot": "spec.date spec.paths",
+}
+# A name, host, path or time, or a schedule such as "@daily-random".
+_PLAIN = re.compile(r"@?[\w./-]{1,300}(:\d{1,5})?|\d{4}-[\dT:.-]+Z")
+
+
+def restore(original: Object, redacted: Object) -> Object:
+    """Returns the redacted object with the original values of these fields. A URL keeps its scheme, host and port."""
+    for path in _FIELDS.get(f"{group_of(original)}/{original.get('kind')}", "").split():
+        redacted = _restored(original, redacted, path.split("."))
+    return redacted
+
+
+def _restored(original: Any, redacted: Any, path: Sequence[str]) -> Any:
+    if isinstance(original, list):
+        return [_restored(a, b, path) for a, b in zip(original, redacted, strict=True)]
+    if path and isinstance(original, dict) and path[0] in original:
+        key = path[0]
+        return {**redacted, key: _restored(original[key], redacted[key], path[1:])}
+    if path or not isinstance(original, str):
+        return redacted
+
+    if "://" in original:
+        return placeholders.url(original)
+    return original if _PLAIN.fullmatch(original) else redacted

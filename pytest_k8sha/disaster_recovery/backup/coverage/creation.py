@@ -1,0 +1,44 @@
+"""Decides whether a claim or a pod was created after a backup, which then says nothing about it."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core.durations import MINUTE
+from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
+from pytest_k8sha.disaster_recovery.backup.coverage.tools import Coverage, State
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.objects import Object
+
+_IMPORT_DURATION = 5 * MINUTE
+
+
+def is_newer(obj: Object, backup: Object, backup_time: str) -> bool:
+    """Whether an object was created after ``backup_time``, which the object ``backup`` reports.
+
+    Objects that are imported into a cluster together lose their creation times, so none of them counts as newer.
+    """
+    if is_imported(backup, backup_time):
+        return _created(obj) > _created(backup) + _IMPORT_DURATION
+    return _created(obj) > seconds_or_zero(backup_time)
+
+
+def is_imported(backup: Object, backup_time: str) -> bool:
+    """Whether an object reports a time from before its own creation."""
+    return _created(backup) > seconds_or_zero(backup_time) + MINUTE  # clocks differ
+
+
+def awaiting_first_backup(answer: Coverage) -> Coverage:
+    """Corrects the answer for a claim that is newer than the last backup."""
+    if answer.state is not State.COVERED:
+        return replace(answer, last_success="")
+
+    reason = f"{answer.reason}, but the claim is newer than the last backup"
+    return replace(answer, state=State.UNKNOWN, reason=reason, last_success="")
+
+
+def _created(obj: Object) -> float:
+    return seconds_or_zero(value_at(obj, "metadata.creationTimestamp"))

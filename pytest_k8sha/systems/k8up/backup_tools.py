@@ -1,0 +1,201 @@
+"""The claims that K8up's Schedules cover. A Schedule backs up only its own namespace.
+
+A Backup also succeeds if it finds nothing to save, so the evidence for a claim is a Snapshot with its path.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core.commands import command
+from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.disaster_recovery.backup.coverage.creation import awaiting_first_backup, is_newer
+from pytest_k8sha.disaster_recovery.backup.coverage.objects import REDACTED, is_redacted
+from pytest_k8sha.disaster_recovery.backup.coverage.obstacles import Obstacle, missing_secret
+from pytest_k8sha.disaster_recovery.backup.coverage.recency import Recency, recency
+from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
+    OUTSIDE,
+    RECENT,
+    BackupTool,
+    Coverage,
+    State,
+)
+from pytest_k8sha.extension import annotations_of, name_of, value_at
+from pytest_k8sha.systems.k8up import GROUP
+from pytest_k8sha.systems.k8up.backends import Backend
+from pytest_k8sha.systems.k8up.history import History, has_failed, has_succeeded, time_of
+from pytest_k8sha.systems.k8up.selection import Selected, Selection
+from pytest_k8sha.systems.k8up.settings import Settings
+
+if TYPE_CHECKING:
+    from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
+    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
+    from pytest_k8sha.extension import Object
+
+
+def _coverage(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Coverage]:
+    if not (objects.list(GROUP, "Schedule") or objects.list(GROUP, "Backup")):
+        return
+
+    for namespace, own_claims in grouped((claim.namespace, claim) for claim in claims).items():
+        history = History(objects, namespace)
+        with_backups = [
+            obj for obj in history.own("Schedule") if value_at(obj, "spec.backup.schedule")
+        ]
+        schedules = [_Schedule(objects, obj, history) for obj in with_backups]
+
+        for claim in own_claims:
+            for schedule in schedules:
+                yield from schedule.coverage(claim)
+            yield from _unscheduled(objects, claim, history)
+
+            if claim.workload and not schedules:
+                reason = f"no K8up Schedule in the namespace {namespace} makes backups"
+                remedy = f"create a K8up Schedule in {namespace}, with spec.backup.schedule and a backend in {OUTSIDE}"
+                yield Coverage(claim, State.NOT_SELECTED, reason, remedy)
+
+
+def _unscheduled(objects: ClusterObjects, claim: Claim, history: History) -> Iterator[Coverage]:
+    """A pipeline may create Backups regularly."""
+    for backup in filter(has_succeeded, history.finished_backups("")):
+        if objects.age(time_of(backup)) > RECENT:
+            continue
+
+        selection = Selection(
+            backup.get("spec") or {}, objects.shared(Settings), history.own("PreBackupPod")
+        )
+        if any(selected.state <= State.UNKNOWN for selected in selection.of(claim)):
+            yield Coverage(
+                claim, State.UNKNOWN, "it may be in a recent K8up Backup that no Schedule created"
+            )
+
+
+class _Schedule:
+    """One Schedule that makes backups."""
+
+    def __init__(self, objects: ClusterObjects, obj: Object, history: History) -> None:
+        self.objects = objects
+        self.obj = obj
+        self.history = history
+        self.namespace = obj["metadata"]["namespace"]
+        self.name = f"K8up Schedule {self.namespace}/{name_of(obj)}"
+        self.settings = objects.shared(Settings)
+        self.backend = Backend(obj)
+        self.selection = Selection(
+            obj["spec"]["backup"], self.settings, history.own("PreBackupPod")
+        )
+        self.backups = history.finished_backups(name_of(obj))
+
+    def coverage(self, claim: Claim) -> Iterator[Coverage]:
+        for selected in self.selection.of(claim):
+            snapshot = self._last_snapshot(selected.path)
+            default_address = (
+                self.settings.s3_endpoint or value_at(snapshot, "spec.repository") or ""
+            )
+            answer = Coverage(
+                claim,
+                selected.state,
+                f"{self.name} {selected.reason}",
+                selected.remedy,
+                self.obj,
+                store=self.backend.store(self.objects, default_address),
+            )
+            yield (
+                answer
+                if selected.state > State.UNKNOWN
+                else self._judged(answer, selected, snapshot)
+            )
+
+    def _judged(self, answer: Coverage, selected: Selected, snapshot: Object | None) -> Coverage:
+        """Corrects a prediction by what has happened."""
+        answer = replace(answer, saved_by=self.name)
+        restore = self.history.last_restore(selected.path)
+        if restore:
+            restored_by = f"K8up Restore {self.namespace}/{name_of(restore)}"
+            answer = replace(answer, last_restore=time_of(restore), restored_by=restored_by)
+
+        if snapshot:
+            date = snapshot["spec"].get("date", "")
+            answer = self._recency(date).applied_to(answer, self._repair)
+            if is_newer(answer.claim.obj, snapshot, date):
+                answer = awaiting_first_backup(answer)
+        else:
+            answer = self._without_snapshot(answer)
+
+        return self._obstacle.applied_to(answer) if self._obstacle else answer
+
+    def _without_snapshot(self, answer: Coverage) -> Coverage:
+        """Judges a claim by the Backups, which do not say what they saved."""
+        claim = answer.claim
+        backup = next(filter(has_succeeded, reversed(self.backups)), None)
+        answer = self._recency(time_of(backup) if backup else "").applied_to(answer, self._repair)
+        if backup is None or answer.state is not State.COVERED:
+            return answer
+        if is_newer(claim.obj, backup, time_of(backup)):
+            return awaiting_first_backup(answer)
+
+        has_snapshots = self.objects.serves(GROUP, "Snapshot") and not self.settings.skips_snapshots
+        is_annotated = self.settings.annotation in annotations_of(claim.obj)
+        if not has_snapshots and (is_annotated or self.settings.needs_annotation is False):
+            return answer
+
+        answer = replace(answer, last_success="")
+        paths = list(self.history.snapshots)
+        if is_redacted(paths):
+            return Recency(f"its Snapshots {REDACTED}").applied_to(answer, "")
+        if not (has_snapshots and any(map(self._last_snapshot, paths))):
+            return Recency("no Snapshot shows what its Backups saved").applied_to(answer, "")
+
+        reason = f"{self.name} has Snapshots of other data, and none of this claim"
+        remedy = "read in the log of the K8up operator why it skips the claim; if that is corrected, create a Backup"
+        return replace(answer, state=State.NO_DATA, reason=reason, remedy=remedy)
+
+    def _last_snapshot(self, path: str) -> Object | None:
+        snapshots = self.history.snapshots.get(path, [])
+        newest_first = sorted(snapshots, key=lambda obj: obj["spec"].get("date", ""), reverse=True)
+        own = (
+            obj for obj in newest_first if self.backend.may_be(obj["spec"].get("repository", ""))
+        )
+
+        # Snapshots from before the operator stopped updating them would look overdue.
+        return None if self.settings.skips_snapshots else next(own, None)
+
+    def _recency(self, last_success: str) -> Recency:
+        schedule = self.obj["spec"]["backup"]["schedule"].removesuffix("-random")
+        since = self.obj["metadata"]["creationTimestamp"]
+        result = recency(self.objects, schedule, last_success=last_success, since=since)
+        if not (self.backups and has_failed(self.backups[-1])):
+            return result
+
+        failure = f"its last Backup {name_of(self.backups[-1])} failed"
+        problem = f"{result.problem}; {failure}" if result.problem else failure
+        return replace(result, problem=problem, is_overdue=result.is_overdue or not last_success)
+
+    @cached_property
+    def _repair(self) -> str:
+        describe = command(
+            "kubectl -n {} describe schedules.k8up.io,backups.k8up.io", self.namespace
+        )
+        return f"check that K8up runs, and correct what `{describe}` and the logs of the backup pods report"
+
+    @cached_property
+    def _obstacle(self) -> Obstacle | None:
+        operator = self.settings.deployment
+        if value_at(operator, "spec.replicas") == 0:
+            deployment = f"Deployment {operator['metadata']['namespace']}/{name_of(operator)}"
+            return Obstacle("its operator has no replicas", f"scale {deployment} to one replica")
+
+        for name in self.backend.secrets():
+            if not is_redacted(name) and missing_secret(self.objects, self.namespace, name):
+                secret = f"Secret {self.namespace}/{name}"
+                return Obstacle(
+                    f"its {secret} does not exist",
+                    f"create {secret}, or correct its name in {self.name}",
+                )
+        return None
+
+
+BACKUP_TOOLS = [BackupTool("K8up", _coverage)]

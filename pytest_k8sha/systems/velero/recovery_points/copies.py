@@ -1,0 +1,71 @@
+"""The PodVolumeBackups and DataUploads, each of which records that one Backup copied one volume."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.extension import annotations_of, labels_of, name_of, owner_of, value_at
+from pytest_k8sha.systems.velero.installation import GROUP
+
+if TYPE_CHECKING:
+    from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
+    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
+    from pytest_k8sha.extension import Object
+
+CLAIM_UID = "velero.io/pvc-uid"
+
+
+class VolumeCopies:
+    """The copies of a whole cluster. Get it with `ClusterObjects.shared`."""
+
+    def __init__(self, objects: ClusterObjects) -> None:
+        self._completed: dict[tuple[str, ...], list[Object]] = defaultdict(list)
+        self._backups: set[tuple[str, str]] = set()
+
+        for copy in (*objects.list(GROUP, "PodVolumeBackup"), *objects.list(GROUP, "DataUpload")):
+            self._backups.add(parent_of(copy, "velero.io/backup-name"))
+            if value_at(copy, "status.phase") == "Completed":
+                self._completed[_source_of(copy)].append(copy)
+                if CLAIM_UID in labels_of(copy):
+                    self._completed[(labels_of(copy)[CLAIM_UID],)].append(copy)
+
+    def of(self, claim: Claim) -> list[Object]:
+        """Returns the completed copies of a claim, or of an earlier one with its name. One may occur twice."""
+        keys: list[tuple[str, ...]] = [
+            (claim.obj["metadata"].get("uid", ""),),
+            (claim.namespace, claim.name),
+        ]
+        keys += [(claim.namespace, name_of(pod), claim.volume_name_in(pod)) for pod in claim.pods]
+        return [copy for key in keys for copy in self._completed.get(key, [])]
+
+    def backups_of(self, claim: Claim) -> set[tuple[str, str]]:
+        """Returns the `key_of` each Backup that copied a claim."""
+        return {parent_of(copy, "velero.io/backup-name") for copy in self.of(claim)}
+
+    def has_any(self, backup: Object) -> bool:
+        return key_of(backup) in self._backups
+
+
+def key_of(obj: Object) -> tuple[str, str]:
+    return obj["metadata"]["namespace"], name_of(obj)
+
+
+def parent_of(copy: Object, label: str) -> tuple[str, str]:
+    """Returns the `key_of` the Backup or Restore of a copy. Its label has only the start of a long name."""
+    return copy["metadata"]["namespace"], owner_of(copy).get("name") or labels_of(copy).get(
+        label, ""
+    )
+
+
+def _source_of(copy: Object) -> tuple[str, ...]:
+    """Returns the namespace, followed by the claim, or else by the pod and its volume."""
+    spec = copy.get("spec") or {}
+    if "sourcePVC" in spec:
+        return spec.get("sourceNamespace", ""), spec["sourcePVC"]
+
+    pod = spec.get("pod") or {}
+    claim_name = annotations_of(copy).get("velero.io/pvc-name")
+    if claim_name:
+        return pod.get("namespace", ""), claim_name
+    return pod.get("namespace", ""), pod.get("name", ""), spec.get("volume", "")

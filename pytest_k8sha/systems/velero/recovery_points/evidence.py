@@ -1,0 +1,199 @@
+"""Compares what a Schedule should save of a claim with what its Backups did save."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core.commands import command
+from pytest_k8sha.disaster_recovery.backup.coverage.creation import (
+    awaiting_first_backup,
+    is_imported,
+    is_newer,
+)
+from pytest_k8sha.disaster_recovery.backup.coverage.recency import Recency, recency
+from pytest_k8sha.disaster_recovery.backup.coverage.stores import stores_of
+from pytest_k8sha.disaster_recovery.backup.coverage.tools import Coverage, State, Store
+from pytest_k8sha.extension import name_of, value_at
+from pytest_k8sha.systems.velero.completed_backups import defect_of, doubt_about, recovery_point
+from pytest_k8sha.systems.velero.installation import GROUP
+from pytest_k8sha.systems.velero.recovery_points.copies import VolumeCopies, key_of
+from pytest_k8sha.systems.velero.recovery_points.locations import store_of
+from pytest_k8sha.systems.velero.schedules import template_of
+from pytest_k8sha.systems.velero.volume_methods import (
+    COPIES_FILES,
+    MOVES_SNAPSHOTS,
+    TAKES_CSI_SNAPSHOTS,
+    Method,
+    snapshot_class_of,
+)
+
+if TYPE_CHECKING:
+    from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
+    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
+    from pytest_k8sha.extension import Object
+    from pytest_k8sha.systems.velero.installation import Installation
+
+_RECORDS = {COPIES_FILES: "PodVolumeBackup", MOVES_SNAPSHOTS: "DataUpload"}
+"""The methods that put the data into the storage location, and the kind that records each copy."""
+_SELECTION = ("included", "labelSelector", "orLabelSelectors", "snapshot", "defaultVolumes")
+
+
+class BackupEvidence:
+    """The Backups of one Schedule."""
+
+    def __init__(self, velero: Installation, schedule: Object) -> None:
+        self.velero = velero
+        self.objects = velero.objects
+        self.schedule = schedule
+        self.template = template_of(schedule)
+
+        finished = sorted(velero.finished_backups(schedule), key=recovery_point, reverse=True)
+        self._usable = [backup for backup in finished if not defect_of(self.objects, backup)]
+        self._last = next((b for b in self._usable if b["status"]["phase"] == "Completed"), None)
+
+    def applied_to(self, answer: Coverage, method: Method) -> Coverage:
+        """Adds the place of the backups to an answer, and corrects it if they lack the claim."""
+        if method.state not in {State.COVERED, State.UNKNOWN, State.INACTIVE}:
+            return replace(answer, last_success="", store=self.next_location)
+
+        saved_by = f"Velero Schedule {self.velero.namespace}/{name_of(self.schedule)}"
+        answer = replace(answer, saved_by=saved_by, store=self.store(answer.claim, method))
+        if method.state is not State.COVERED:
+            return answer
+
+        kind = _RECORDS.get(method)
+        if kind and self.objects.serves(GROUP, kind):
+            return self._by_copies(answer, kind)
+
+        if self._last is None or doubt_about(self._last, [answer.claim.namespace]):
+            return replace(answer, last_success="")
+        if is_newer(answer.claim.obj, self._last, recovery_point(self._last)):
+            return awaiting_first_backup(answer)
+        if not kind and lacks_snapshots(self._last):
+            is_certain = not self._is_imported(self._last) or _counts_snapshots(self._last)
+            return self._missing(
+                replace(answer, last_success=""), self._last, "snapshot", is_certain=is_certain
+            )
+        return answer
+
+    @cached_property
+    def next_location(self) -> Store:
+        return store_of(self.velero, self.template)
+
+    @cached_property
+    def _location(self) -> Store:
+        """Where the last Backup is. The Schedule may have been changed since."""
+        spec = value_at(self._last, "spec") or {}
+        return store_of(self.velero, spec) if spec.get("storageLocation") else self.next_location
+
+    def store(self, claim: Claim, method: Method) -> Store | None:
+        """Returns where a method keeps the data of a claim. None if it is not known to save any."""
+        # Velero finds a snapshot only through the Backup in its storage location.
+        if method in _RECORDS or self._location.is_in_cluster:
+            return self._location
+        if method.state is not State.COVERED:
+            return None
+
+        is_csi = method == TAKES_CSI_SNAPSHOTS
+        snapshot_class = snapshot_class_of(self.objects, claim, self.schedule) if is_csi else ""
+        return stores_of(self.objects).of_snapshot(claim, snapshot_class)
+
+    def _by_copies(self, answer: Coverage, kind: str) -> Coverage:
+        claim = answer.claim
+        copies = self.objects.shared(VolumeCopies)
+        with_claim = copies.backups_of(claim)
+        stored = (
+            b for b in self._usable if b["status"]["phase"] in {"Completed", "PartiallyFailed"}
+        )
+        backup = next((b for b in stored if key_of(b) in with_claim), None)
+
+        answer = replace(answer, last_success=recovery_point(backup) if backup else "")
+        newest = backup if self._last is None else self._last
+        if newest is None:
+            return answer
+        if backup and answer.is_overdue and self._is_recent(backup):
+            reason = f"Backup {name_of(backup)} copied the volume, but is PartiallyFailed, so objects may be missing"
+            return replace(answer, state=State.UNKNOWN, reason=reason, remedy="", is_overdue=False)
+        if is_newer(claim.obj, newest, recovery_point(newest)):
+            return awaiting_first_backup(answer)
+        if key_of(newest) in with_claim:
+            return answer
+
+        # A new pod may have just got the annotation. Velero does not import the DataUploads of a Backup.
+        has_new_pod = any(is_newer(pod, newest, recovery_point(newest)) for pod in claim.pods)
+        may_have_changed = kind == "PodVolumeBackup" and has_new_pod
+        has_records = copies.has_any(newest) or not self._is_imported(newest)
+        is_certain = (
+            has_records and not may_have_changed and not (backup and self._is_recent(backup))
+        )
+        return self._missing(answer, newest, f"{kind} of the claim", is_certain=is_certain)
+
+    def _missing(
+        self, answer: Coverage, backup: Object, record: str, *, is_certain: bool
+    ) -> Coverage:
+        """Returns the answer for a claim that a Completed Backup should have saved, and did not."""
+        problem = f"its Backup {name_of(backup)} has no completed {record}"
+        if answer.state is not State.COVERED or not is_certain or self._has_changed_since(backup):
+            return Recency(problem).applied_to(answer, "")
+
+        logs = command("velero -n {} backup logs {}", self.velero.namespace, name_of(backup))
+        create = command(
+            "velero -n {} backup create --from-schedule {}",
+            self.velero.namespace,
+            name_of(self.schedule),
+        )
+        remedy = (
+            f"read in `{logs}` why Velero skipped the volume, and correct that; then run `{create}`"
+        )
+        reason = f"{answer.saved_by} should save the volume, but {problem}"
+        return replace(answer, state=State.NO_DATA, reason=reason, remedy=remedy)
+
+    def _has_changed_since(self, backup: Object) -> bool:
+        """Whether the template has a selection or method that a Backup lacks. Velero adds exclusions of its own."""
+        spec = backup.get("spec") or {}
+        settings = {
+            key: value
+            for key, value in self.template.items()
+            if key.startswith(_SELECTION) and value
+        }
+        return any(spec.get(key) != value for key, value in settings.items())
+
+    def _is_recent(self, backup: Object) -> bool:
+        time = recovery_point(backup)
+        schedule = self.schedule["spec"].get("schedule", "")
+        return not recency(self.objects, schedule, last_success=time, since=time).problem
+
+    @staticmethod
+    def _is_imported(backup: Object) -> bool:
+        return is_imported(backup, recovery_point(backup))
+
+
+def may_hold(objects: ClusterObjects, backup: Object, claim: Claim) -> bool:
+    """Whether a Backup that includes the namespace of a claim may have its data."""
+    if value_at(backup, "status.phase") not in {"Completed", "PartiallyFailed"}:
+        return True
+    if defect_of(objects, backup) or is_newer(claim.obj, backup, recovery_point(backup)):
+        return False
+    return not lacks_snapshots(backup) or key_of(backup) in objects.shared(VolumeCopies).backups_of(
+        claim
+    )
+
+
+def lacks_snapshots(backup: Object) -> bool:
+    """Whether the counts of a Backup show that it has no snapshot at all. Velero omits a count of 0."""
+    status = backup["status"]
+    if status.get("volumeSnapshotsCompleted") or status.get("csiVolumeSnapshotsCompleted"):
+        return False
+    if status["phase"] == "Completed" and status.get("csiVolumeSnapshotsAttempted"):
+        return "csiVolumeSnapshotsCompleted" in status
+    return _counts_snapshots(backup) or bool(value_at(status, "progress.totalItems"))
+
+
+def _counts_snapshots(backup: Object) -> bool:
+    return (
+        not backup["status"]
+        .keys()
+        .isdisjoint({"volumeSnapshotsAttempted", "csiVolumeSnapshotsAttempted"})
+    )

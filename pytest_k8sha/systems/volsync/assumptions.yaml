@@ -1,0 +1,36 @@
+system: VolSync
+source: https://github.com/backube/volsync
+versions: [v0.16.0]
+groups: [volsync.backube]
+page: backups.md
+read: ReplicationSources, and the address in the Secret of a restic or rclone mover
+levels: [state]
+assumed:
+  source:
+    is: [sourcePVC, paused]
+    at: api/v1alpha1/replicationsource_types.go
+    says: a source copies one claim of its namespace, unless it is paused
+  triggers:
+    is: getTrigger
+    at: internal/controller/statemachine/machine.go
+    says: a manual trigger takes precedence over a schedule; without either, copies run continuously
+  last_success:
+    is: [SetLastSyncTime, SetLastSyncDuration]
+    at: internal/controller/statemachine/machine.go
+    says: the end and the duration of the last completed copy, with all its retries
+  failure:
+    is: [MoverResultFailed, SynchronizingReasonError]
+    at: api/v1alpha1/common_types.go
+    says: how a source reports a failed mover, and an error of the controller
+  repository:
+    is: [RESTIC_REPOSITORY, RESTIC_HOST]
+    at: mover-restic/entry.sh
+    says: all sources use the same host name and path, so a repository cannot tell their snapshots apart
+  mover_volumes:
+    is: /mnt/
+    at: internal/controller/utils/utils.go
+    says: where a mover's additional volumes are mounted
+not_judged:
+- a ReplicationDestination is no evidence of a restore, because it also succeeds if the repository has no snapshot
+- a restic mover that finds an empty volume succeeds without a snapshot, which only its log says
+- rsync and rclone count as backups, although only their destination can keep earlier versions

@@ -1,0 +1,218 @@
+"""The claims that VolSync copies. A ReplicationSource copies only the claim that it names, in its own namespace."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from datetime import timedelta
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core import durations
+from pytest_k8sha.core.commands import command
+from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.timestamps import format_timestamp, parse_timestamp
+from pytest_k8sha.disaster_recovery.backup.coverage.creation import awaiting_first_backup, is_newer
+from pytest_k8sha.disaster_recovery.backup.coverage.objects import REDACTED, is_redacted
+from pytest_k8sha.disaster_recovery.backup.coverage.obstacles import Obstacle
+from pytest_k8sha.disaster_recovery.backup.coverage.recency import Recency, recency
+from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
+    OUTSIDE,
+    RECENT,
+    BackupTool,
+    Coverage,
+    State,
+)
+from pytest_k8sha.extension import condition, name_of, value_at
+from pytest_k8sha.systems.volsync.destinations import Destination, Destinations
+
+if TYPE_CHECKING:
+    from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
+    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
+    from pytest_k8sha.extension import Object
+
+GROUP = "volsync.backube"
+
+
+def _coverage(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Coverage]:
+    named = [
+        obj for obj in objects.list(GROUP, "ReplicationSource") if value_at(obj, "spec.sourcePVC")
+    ]
+    if not named:
+        return
+
+    namespaces = {claim.namespace for claim in claims}
+    relevant = [obj for obj in named if obj["metadata"]["namespace"] in namespaces]
+    destinations = Destinations(objects)
+    sources = [_Source(objects, obj, destinations.of(obj)) for obj in relevant]
+
+    by_namespace = grouped((source.namespace, source) for source in sources)
+    writers = [
+        source for source in sources if source.destination.repository and not source.is_paused
+    ]
+    by_repository = grouped((source.destination.repository, source) for source in writers)
+    existing = {
+        (obj["metadata"]["namespace"], name_of(obj))
+        for obj in objects.list("", "PersistentVolumeClaim")
+    }
+
+    for claim in claims:
+        neighbours = by_namespace.get(claim.namespace, [])
+        own = [source for source in neighbours if source.claim_name == claim.name]
+        for source in own:
+            sharing = by_repository.get(source.destination.repository, [])
+            others = [
+                s for s in sharing if s.claim_key != source.claim_key and s.claim_key in existing
+            ]
+            yield source.coverage(claim, others)
+
+        if any(is_redacted(source.claim_name) for source in neighbours):
+            yield Coverage(claim, State.UNKNOWN, f"the claims that VolSync copies {REDACTED}")
+        elif claim.workload and not own:
+            yield _omission(claim, [s for s in neighbours if s.claim_key not in existing])
+
+
+def _omission(claim: Claim, without_claim: Sequence[_Source]) -> Coverage:
+    """Returns the answer for a claim that no source names. A source whose claim is missing may be meant for it."""
+    reason = "no ReplicationSource of VolSync names it"
+    remedy = f"create a ReplicationSource for each claim, with a schedule and its own restic repository in {OUTSIDE}"
+    if without_claim:
+        source = without_claim[0]
+        reason += f"; {source.name} names the claim {source.claim_name}, which does not exist"
+        remedy = f"correct spec.sourcePVC of {source.name} if it is meant for this data; otherwise {remedy}"
+    return Coverage(claim, State.NOT_SELECTED, reason, remedy)
+
+
+class _Source:
+    """One ReplicationSource."""
+
+    def __init__(self, objects: ClusterObjects, obj: Object, destination: Destination) -> None:
+        self.objects = objects
+        self.obj = obj
+        self.destination = destination
+        self.namespace: str = obj["metadata"]["namespace"]
+        self.name = f"ReplicationSource {self.namespace}/{name_of(obj)}"
+        self.claim_name: str = obj["spec"]["sourcePVC"]
+        self.claim_key = (self.namespace, self.claim_name)
+        self.is_paused = bool(obj["spec"].get("paused"))
+        self.last_sync: str = value_at(obj, "status.lastSyncTime") or ""
+
+    def coverage(self, claim: Claim, sharing: Sequence[_Source]) -> Coverage:
+        """``sharing`` are the sources that write other claims to the same repository."""
+        answer = Coverage(
+            claim,
+            State.COVERED,
+            f"{self.name} copies the claim",
+            schedule=self.obj,
+            saved_by=f"VolSync {self.name}",
+            last_success=self._recovery_point(),
+            store=self.destination.store,
+        )
+
+        if self.is_paused:
+            remedy = f"set spec.paused of {self.name} to false"
+            return replace(
+                answer, state=State.INACTIVE, reason=f"{self.name} is paused", remedy=remedy
+            )
+
+        obstacle = self._obstacle(sharing)
+        if obstacle:
+            return obstacle.applied_to(answer)
+
+        if "syncthing" in self.obj["spec"]:
+            reason = f"{self.name} uses Syncthing, which also copies deletions, and reports no completed copy"
+            return replace(answer, state=State.UNKNOWN, reason=reason)
+        if "external" in self.obj["spec"] and not self.last_sync:
+            reason = f"{self.name} leaves the copy to an external provider, which reports none"
+            return replace(answer, state=State.UNKNOWN, reason=reason)
+
+        if value_at(self.obj, "spec.trigger.manual"):
+            answer = self._manual(answer)
+        else:
+            answer = self._scheduled(answer)
+
+        if self.last_sync and is_newer(claim.obj, self.obj, answer.last_success):
+            return awaiting_first_backup(answer)
+        return answer
+
+    def _obstacle(self, sharing: Sequence[_Source]) -> Obstacle | None:
+        spec = self.obj["spec"]
+        if "syncthing" in spec and not value_at(spec, "syncthing.peers"):
+            return Obstacle(
+                "it has no Syncthing peers",
+                f"add a ReplicationSource with a restic repository in {OUTSIDE}",
+            )
+
+        if self.destination.missing_secret:
+            secret = f"Secret {self.namespace}/{self.destination.missing_secret}"
+            return Obstacle(
+                f"its {secret} does not exist",
+                f"create {secret}, or correct its name in {self.name}",
+            )
+
+        if sharing:
+            problem = (
+                f"it shares its restic repository with {sharing[0].name}, so each deletes snapshots of the other, and "
+                "the newest one may be of the other claim"
+            )
+            return Obstacle(
+                problem,
+                "give each ReplicationSource a Secret with its own path in RESTIC_REPOSITORY",
+            )
+        return None
+
+    def _scheduled(self, answer: Coverage) -> Coverage:
+        # Without a trigger, the next copy starts as soon as one ends.
+        result = self._recency(value_at(self.obj, "spec.trigger.schedule") or "@daily")
+
+        failure = self._failure()
+        if failure:
+            problem = f"{result.problem}; {failure}" if result.problem else failure
+            result = Recency(problem, is_overdue=result.is_overdue or not self.last_sync)
+
+        describe = command(
+            "kubectl -n {} describe replicationsource {}", self.namespace, name_of(self.obj)
+        )
+        return result.applied_to(
+            answer, f"check that VolSync runs, and correct what `{describe}` reports"
+        )
+
+    def _manual(self, answer: Coverage) -> Coverage:
+        """A manual trigger turns off the schedule. A pipeline may change it regularly, which is not visible."""
+        schedule = value_at(self.obj, "spec.trigger.schedule")
+        remedy = f"remove spec.trigger.manual from {self.name}"
+        if schedule:
+            problem = "spec.trigger.manual turns off its schedule"
+            is_overdue = self._recency(schedule).is_overdue
+        else:
+            problem = "only when spec.trigger.manual changes"
+            remedy += ", and set spec.trigger.schedule"
+            age = answer.age(self.objects) or self.objects.age(
+                self.obj["metadata"]["creationTimestamp"]
+            )
+            is_overdue = age > RECENT
+
+        if self.last_sync:
+            problem += f"; its last copy is from {self.last_sync}"
+        return Recency(problem, is_overdue).applied_to(answer, remedy)
+
+    def _recency(self, schedule: str) -> Recency:
+        since = self.obj["metadata"]["creationTimestamp"]
+        return recency(self.objects, schedule, last_success=self.last_sync, since=since)
+
+    def _failure(self) -> str:
+        if value_at(self.obj, "status.latestMoverStatus.result") == "Failed":
+            return "its last mover failed"
+        if condition(self.obj, "Synchronizing").get("reason") == "Error":
+            return "its condition Synchronizing reports an error"
+        return ""
+
+    def _recovery_point(self) -> str:
+        """Returns the start of the last copy. A mover that is retried for days still uploads the snapshot of then."""
+        duration = durations.seconds(value_at(self.obj, "status.lastSyncDuration") or "") or 0
+        try:
+            return format_timestamp(parse_timestamp(self.last_sync) - timedelta(seconds=duration))
+        except (ValueError, OverflowError):
+            return self.last_sync
+
+
+BACKUP_TOOLS = [BackupTool("VolSync", _coverage)]
