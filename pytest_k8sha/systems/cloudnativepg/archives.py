@@ -1,4 +1,4 @@
-"""The Barman archive of a Cluster, which is configured in the Cluster or in an ObjectStore of the Barman Cloud plugin."""
+"""The Barman archive of a Cluster, configured in the Cluster or in an ObjectStore of the Barman Cloud plugin."""
 
 from __future__ import annotations
 

@@ -116,7 +116,7 @@ class VolumeMethods:
         """Judges File System Backup, which reads the volume through one of these pods."""
         limit = file_backup_limit(volume)
         if limit:
-            remedy = f"{limit} needs another method: dump the data to {OUTSIDE} with a CronJob, or move it to a CSI volume"
+            remedy = f"{limit} needs another method: dump the data to {OUTSIDE}, or move it to a CSI volume"
             return Method(State.NO_DATA, f"uses File System Backup, which skips {limit}", remedy)
         if not self.velero.has_node_agent:
             reason = "uses File System Backup, but Velero has no node agent"
@@ -247,7 +247,7 @@ class VolumeMethods:
             return Method(State.EXCLUDED, reason, remedy)
         if not claim.pods:
             reason = f"{why}, and File System Backup needs a pod that mounts the volume"
-            remedy = f"enable CSI snapshots with snapshotMoveData for {self.name}, or delete the claim if it is not needed"
+            remedy = f"use CSI snapshots and snapshotMoveData in {self.name}, or delete the claim if it is not needed"
             return Method(State.NO_DATA, reason, remedy)
 
         limit = file_backup_limit(volume)

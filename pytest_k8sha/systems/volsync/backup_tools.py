@@ -178,22 +178,20 @@ class _Source:
 
     def _manual(self, answer: Coverage) -> Coverage:
         """A manual trigger turns off the schedule. A pipeline may change it regularly, which is not visible."""
-        schedule = value_at(self.obj, "spec.trigger.schedule")
         remedy = f"remove spec.trigger.manual from {self.name}"
-        if schedule:
-            problem = "spec.trigger.manual turns off its schedule"
-            is_overdue = self._recency(schedule).is_overdue
-        else:
-            problem = "only when spec.trigger.manual changes"
-            remedy += ", and set spec.trigger.schedule"
-            age = answer.age(self.objects) or self.objects.age(
-                self.obj["metadata"]["creationTimestamp"]
-            )
-            is_overdue = age > RECENT
+        if value_at(self.obj, "spec.trigger.schedule"):
+            return Obstacle("spec.trigger.manual turns off its schedule", remedy).applied_to(answer)
 
+        problem = "only when spec.trigger.manual changes"
         if self.last_sync:
             problem += f"; its last copy is from {self.last_sync}"
-        return Recency(problem, is_overdue).applied_to(answer, remedy)
+
+        age = answer.age(self.objects)
+        if age is None:
+            age = self.objects.age(self.obj["metadata"]["creationTimestamp"])
+        return Recency(problem, is_overdue=age > RECENT).applied_to(
+            answer, f"{remedy}, and set spec.trigger.schedule"
+        )
 
     def _recency(self, schedule: str) -> Recency:
         since = self.obj["metadata"]["creationTimestamp"]

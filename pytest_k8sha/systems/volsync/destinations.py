@@ -114,7 +114,7 @@ class Destinations:
 
 
 def _rclone_remote(text: str, section: str) -> dict[str, str]:
-    """Returns the settings of a remote, or of the one that it wraps, as ``crypt`` does. Empty if they are unreadable."""
+    """Returns the settings of a remote, or of the one that it wraps, as ``crypt`` does. Empty if unreadable."""
     parser = configparser.ConfigParser(interpolation=None, strict=False)
     try:
         parser.read_string(text)

@@ -1,0 +1,163 @@
+"""A CloudNativePG Cluster needs a recent base backup in the archive to which it writes its WAL."""
+
+from functools import partial
+
+import pytest
+
+from pytest_k8sha.clusters.providers.twin.redaction import redact
+from pytest_k8sha.disaster_recovery.backup.coverage.tools import State, Survives
+from pytest_k8sha.systems.cloudnativepg.backup_tools import BACKUP_TOOLS
+from tests.unit.rules.workloads.test_health import HOUR, ago, make
+from tests.unit.systems.recovery_points.sample import (
+    MINIO_URL,
+    YEAR,
+    best_answer,
+    claim,
+    condition,
+)
+
+answer = partial(
+    best_answer,
+    BACKUP_TOOLS,
+    data=claim(labels={"cnpg.io/cluster": "db"}, driver="rbd.csi.ceph.com"),
+)
+API = "postgresql.cnpg.io/v1"
+PLUGIN = "barman-cloud.cloudnative-pg.io"
+BUCKET = {"destinationPath": "s3://backups/"}
+WINDOW = {"lastSuccessfulBackupTime": ago(5 * HOUR)}
+
+
+def plugin(**parameters):
+    return {
+        "name": PLUGIN,
+        "isWALArchiver": True,
+        "parameters": {"barmanObjectName": "store", **parameters},
+    }
+
+
+def database(archiving="True", name="db", **spec):
+    status = {
+        "readyInstances": 1,
+        "conditions": [condition("ContinuousArchiving", archiving, "Reported")],
+    }
+    return make(
+        f"{API}/Cluster",
+        name,
+        spec={"instances": 1, **(spec or {"plugins": [plugin()]})},
+        status=status,
+    )
+
+
+def object_store(window=WINDOW, **configuration):
+    spec = {"configuration": BUCKET | configuration}
+    return make(
+        "barmancloud.cnpg.io/v1/ObjectStore",
+        "store",
+        spec=spec,
+        status={"serverRecoveryWindow": {"db": window}},
+    )
+
+
+def schedule(method="plugin", age=YEAR):
+    spec = {"cluster": {"name": "db"}, "schedule": "0 0 2 * * *", "method": method}
+    if method == "plugin":
+        spec["pluginConfiguration"] = {"name": PLUGIN}
+    return make(f"{API}/ScheduledBackup", spec=spec, age=age)
+
+
+def backup(method="plugin", phase="completed", age=5 * HOUR, **status):
+    spec = {"cluster": {"name": "db"}, "method": method}
+    return make(f"{API}/Backup", spec=spec, status={"phase": phase, **status}, age=age)
+
+
+def in_tree(**configuration):
+    method = "barmanObjectStore"
+    return [
+        database(backup={method: BUCKET | configuration}),
+        schedule(method),
+        backup(method, serverName="db"),
+    ]
+
+
+GOOD = [database(), object_store(), schedule()]
+
+
+@pytest.mark.parametrize(
+    ("objects", "state"),
+    [
+        pytest.param(GOOD, State.COVERED, id="recovery-window"),
+        pytest.param(in_tree(), State.COVERED, id="in-tree"),
+        pytest.param(in_tree(endpointURL=MINIO_URL), State.IN_CLUSTER, id="in-tree-inside"),
+        pytest.param(in_tree(serverName="db-2"), State.INACTIVE, id="in-tree-renamed"),
+        pytest.param(
+            [database(), object_store(endpointURL=MINIO_URL), schedule()],
+            State.IN_CLUSTER,
+            id="inside",
+        ),
+        pytest.param(
+            [database("False"), object_store(), schedule()], State.BLOCKED, id="archiving-fails"
+        ),
+        pytest.param([database(), schedule(), backup()], State.BLOCKED, id="no-object-store"),
+        pytest.param(
+            [database(), object_store(), schedule("barmanObjectStore")],
+            State.BLOCKED,
+            id="old-method",
+        ),
+        pytest.param([database(), object_store({})], State.NOT_SELECTED, id="only-wal"),
+        pytest.param([database(), object_store({}), schedule(age=HOUR)], State.UNKNOWN, id="new"),
+        pytest.param([*GOOD, backup(phase="failed", age=HOUR)], State.UNKNOWN, id="one-failure"),
+        pytest.param(
+            [database(replica={"enabled": False, "source": "a"})], State.NOT_SELECTED, id="promoted"
+        ),
+        pytest.param(
+            [database(), object_store({}), schedule(age=HOUR), backup(phase="failed")],
+            State.INACTIVE,
+            id="first-backup-failed",
+        ),
+        pytest.param(
+            [database(plugins=[plugin(serverName="db-2")]), object_store(), schedule(), backup()],
+            State.INACTIVE,
+            id="renamed",
+        ),
+        pytest.param(
+            [
+                database(backup={"volumeSnapshot": {}}),
+                schedule("volumeSnapshot"),
+                backup("volumeSnapshot"),
+            ],
+            State.IN_CLUSTER,
+            id="snapshots-in-the-same-pool",
+        ),
+        pytest.param(
+            [database(), object_store({}), schedule(), backup("volumeSnapshot")],
+            State.INACTIVE,
+            id="other-method",
+        ),
+    ],
+)
+@pytest.mark.parametrize("view", [dict, redact])
+def test_the_state_of_a_database_on_a_cluster_and_on_its_copy(objects, state, view):
+    assert answer(map(view, objects)).state is state
+
+
+def test_archived_wal_makes_the_recovery_point_continuous():
+    result = answer(GOOD)
+    assert (result.last_success, result.is_continuous, result.survives) == (
+        ago(5 * HOUR),
+        True,
+        Survives.CLUSTER,
+    )
+
+
+def test_an_object_store_that_may_not_be_read_is_an_unknown_place():
+    result = answer([*GOOD, backup()], forbidden=["ObjectStore"])
+    assert (result.state, result.survives) == (State.COVERED, Survives.UNKNOWN)
+
+
+@pytest.mark.parametrize(("server_name", "expected"), [("db", "Cluster shop/copy"), ("other", "")])
+def test_a_cluster_that_was_recovered_from_the_archive_is_the_last_restore(server_name, expected):
+    external = {"name": "origin", "plugin": plugin(serverName=server_name)}
+    copy = database(
+        name="copy", bootstrap={"recovery": {"source": "origin"}}, externalClusters=[external]
+    )
+    assert answer([*GOOD, copy]).restored_by == expected
