@@ -36,7 +36,7 @@ _FIELDS = {
     "k8up.io/Snapshot": "spec.date spec.paths",
 }
 # A name, host, path or time, or a schedule such as "@daily-random".
-_PLAIN = re.compile(r"@?[\w./-]{1,300}(:\d{1,5})?|\d{4}-[\dT:.-]+Z")
+_PLAIN = re.compile(r"@?[\w./-]{1,300}(:\d{1,5})?|\d{4}-[\dT:.+-]{14,30}Z?")
 
 
 def restore(original: Object, redacted: Object) -> Object:

@@ -129,7 +129,7 @@ def test_a_backup_command_covers_a_database_whose_files_are_skipped():
 
 
 def test_a_pre_backup_pod_may_dump_a_database():
-    template = make("k8up.io/v1/PreBackupPod", spec={"backupCommand": "pg_dumpall"})
+    template = make("k8up.io/v1/PreBackupPod", spec={"backupCommand": "pg_dumpall", "pod": {}})
     assert answer([*GOOD, template], claim(annotations=OPTED_OUT)).state is State.UNKNOWN
 
 
