@@ -93,6 +93,12 @@ def managed_by(obj: Mapping[str, Any]) -> str:
     return _manager(obj)[0]
 
 
+def reconciled_by(obj: Mapping[str, Any]) -> str:
+    """Names the GitOps source that continuously applies an object; empty if its metadata names none."""
+    sources = (tool.source_of(obj) for tool in DEPLOYMENT_TOOLS if tool.reconciles)
+    return next(filter(None, sources), "")
+
+
 def tools_of(obj: Mapping[str, Any]) -> list[DeploymentTool]:
     """Returns the tools that applied a live object, since each ignores the annotations of the rest; all if none did."""
     return [tool for tool in DEPLOYMENT_TOOLS if tool.source_of(obj)] or list(DEPLOYMENT_TOOLS)

@@ -20,6 +20,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, RequestError, UsageError
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
+from pytest_k8sha.core.registry import systems
 from pytest_k8sha.rules.workloads import inventory
 from pytest_k8sha.rules.workloads.cluster_nodes.new_nodes import NewNodes
 from pytest_k8sha.rules.workloads.health.state import ClusterState
@@ -122,7 +123,7 @@ def _list_all(lists: Snapshot, kind: Kind) -> Summaries:
     if _is_kept_whole(kind):
         return Summaries(lists.list(*key), lists.listed_at[key])
 
-    cached = lists.cached(*key)
+    cached = lists.list(*key) if kind.qualified in _read_for_restores() else lists.cached(*key)
     if cached is not None:
         return Summaries([summarize(obj, *key) for obj in cached], lists.listed_at[key])
 
@@ -148,6 +149,13 @@ def _request(lists: Snapshot, kind: Kind, namespace: str = "") -> list[Object]:
 
 def _has_data(kind: Kind) -> bool:
     return kind.qualified in {"secrets", "configmaps"}
+
+
+@cache
+def _read_for_restores() -> frozenset[str]:
+    """Returns the custom resources that the restore checks need in full, and would otherwise list again."""
+    rules = [rule for system in systems() for rule in system.reads if "restore" in rule.suites]
+    return frozenset(f"{name}.{rule.api_group}" for rule in rules for name in rule.resources)
 
 
 def _is_kept_whole(kind: Kind) -> bool:

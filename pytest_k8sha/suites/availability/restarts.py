@@ -92,23 +92,27 @@ class Restarts:
 
     def admission(self) -> Admission:
         """Returns the admission rules for this cluster. They use dry runs only if the run's ceiling allows that."""
-        cluster = self.cluster
-        source = _source_of_copy(self.cluster)
-        if source:
-            version = source.version
-        else:
-            version = cluster.snapshot.derived(
-                "gitVersion", lambda: cluster.client.get("/version")["gitVersion"]
-            )
+        return admission_of(self.cluster, self.lookup)
 
-        dry_run = partial(cluster.resource("v1", "Pod").create, dry_run=True)
-        return Admission(
-            self.lookup,
-            minor=server_minor(version),
-            dry_run=dry_run if cluster.ceiling >= Impact.REHEARSE else None,
-            is_copy=source is not None,
-            relaxed=source.unenforced_policies if source else (),
+
+def admission_of(cluster: Cluster, lookup: Lookup | None = None) -> Admission:
+    """Returns the admission rules of a cluster, or of the source of a copy."""
+    source = _source_of_copy(cluster)
+    if source:
+        version = source.version
+    else:
+        version = cluster.snapshot.derived(
+            "gitVersion", lambda: cluster.client.get("/version")["gitVersion"]
         )
+
+    dry_run = partial(cluster.resource("v1", "Pod").create, dry_run=True)
+    return Admission(
+        lookup or Lookup(partial(list_kind, cluster)),
+        minor=server_minor(version),
+        dry_run=dry_run if cluster.ceiling >= Impact.REHEARSE else None,
+        is_copy=source is not None,
+        relaxed=source.unenforced_policies if source else (),
+    )
 
 
 def _source_of_copy(cluster: Cluster) -> About | None:

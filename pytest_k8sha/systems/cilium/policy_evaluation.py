@@ -121,6 +121,7 @@ class Cilium(NetworkPlugin):
         self, view: ClusterView, objects: Sequence[Object], settings: Mapping[str, str] | None
     ) -> None:
         self._view = view
+        self._objects = objects
         self._settings = settings or {}
         if settings is None:
             self.assumption = (
@@ -176,6 +177,39 @@ class Cilium(NetworkPlugin):
         if self._settings.get("enable-policy", "").lower() == "always":
             steps = steps[:-1]  # the last step allows a pod that no policy selects
         return {self.name: steps}
+
+    def external_egress(
+        self, namespace: str, *, to_api_server: bool
+    ) -> list[tuple[str, Condition]] | None:
+        peers: list[tuple[str, Condition]] = []
+        for obj in self._objects:
+            home = obj["metadata"].get("namespace", "")
+            if home not in {"", namespace}:
+                continue
+
+            for spec in specs(obj):
+                if spec.get("egressDeny"):
+                    return None
+                try:
+                    peers += self._external_rules(
+                        spec, policy_name(obj), home, to_api_server=to_api_server
+                    )
+                except MALFORMED:
+                    return None
+        return peers
+
+    def _external_rules(
+        self, spec: Object, name: str, namespace: str, *, to_api_server: bool
+    ) -> Iterator[tuple[str, Condition]]:
+        if "nodeSelector" in spec:
+            return
+
+        selects = self._selects(spec, namespace, "source")
+        for rule in spec.get("egress") or ():
+            ports = [_ports(entry, name, "Egress") for entry in rule.get("toPorts") or ()]
+            when = all_of([selects, any_of(ports) if ports else True])
+            for peer in _external_peers(rule, to_api_server=to_api_server):
+                yield peer, when
 
     def _compile(self, obj: Object, direction: Direction) -> list[CompiledPolicy]:
         """Returns a compiled policy for each spec of an object that selects pods.
@@ -362,6 +396,19 @@ class Cilium(NetworkPlugin):
         if kept > ignored:
             return True
         return not ignored and not self._keeps_only_listed
+
+
+def _external_peers(rule: Object, *, to_api_server: bool) -> Iterator[str]:
+    """Describes the peers of an egress rule that may be outside the cluster, or else the API server."""
+    entities = (
+        ("all", "cluster", "host", "remote-node", "kube-apiserver") if to_api_server else ("all",)
+    )
+    for kind in PEERS:
+        for entry in rule.get(f"to{kind}") or ():
+            is_other_entity = kind == "Entities" and not entry.startswith((*entities, "world"))
+            is_other_host = kind == "FQDNs" and to_api_server
+            if kind != "Endpoints" and not is_other_entity and not is_other_host:
+                yield f"to{kind} {entry}"
 
 
 def _label_patterns(patterns: Sequence[str]) -> list[re.Pattern[str]]:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.flags import boolean_flag, command_line, parse_flags
-from pytest_k8sha.core.kubernetes.image_names import image_of, program_of
+from pytest_k8sha.core.kubernetes.image_names import program_of, split_image
 from pytest_k8sha.extension import labels_of, name_of, owner_of, value_at
 
 if TYPE_CHECKING:
@@ -40,16 +40,21 @@ class Installation:
         return next((obj for obj in deployments if _server_container(obj)), None)
 
     @cached_property
+    def image(self) -> str:
+        """The image of the server; empty if the server is unknown."""
+        container = self.server and _server_container(self.server)
+        return str(container.get("image", "")) if container else ""
+
+    @cached_property
+    def version(self) -> tuple[int, ...]:
+        """The numbers in the tag of the server's image; empty if it has none."""
+        version = re.match(r"v?(\d+\.\d+(\.\d+)?)", split_image(self.image).tag)
+        return tuple(map(int, version[1].split("."))) if version else ()
+
+    @cached_property
     def expands_patterns(self) -> bool | None:
         """Whether the server accepts patterns in ``includedNamespaces``. None if its version is unknown."""
-        container = self.server and _server_container(self.server)
-        if not container:
-            return None
-
-        version = re.match(r"v?(\d+)\.(\d+)", image_of(container).tag)
-        if not version:
-            return None
-        return (int(version[1]), int(version[2])) >= (1, 18)
+        return self.version >= (1, 18) if self.version else None
 
     @property
     def _arguments(self) -> list[str] | None:

@@ -136,7 +136,7 @@ class Hosts:
 
     def _may_be_own_name(self, host: str) -> bool:
         """Whether a DNS record or a route that is not visible may lead to an object store in this cluster."""
-        if _is_ip_address(host) or CLOUD_STORAGE.search(host):
+        if is_ip_address(host) or CLOUD_STORAGE.search(host):
             return False
 
         stores = self.object_stores
@@ -211,7 +211,7 @@ def _is_object_store(pod: Object) -> bool:
     return any(OBJECT_STORE.search(program_of(c)) for c in pod["spec"].get("containers") or ())
 
 
-def _is_ip_address(host: str) -> bool:
+def is_ip_address(host: str) -> bool:
     try:
         ipaddress.ip_address(host)
     except ValueError:

@@ -70,7 +70,7 @@ class Stores:
             is_named = "@" not in address and not is_redacted(bucket[2])
             return self.in_cloud(f"bucket {bucket[2]}" if is_named else "a bucket", region)
 
-        host, port = _host_and_port(address)
+        host, port = host_and_port(address)
         if not host:
             return Store("")
 
@@ -204,7 +204,7 @@ class Stores:
         return {labels_of(node).get(REGION, "").lower() for node in nodes}
 
 
-def _host_and_port(address: str) -> tuple[str, int]:
+def host_and_port(address: str) -> tuple[str, int]:
     """Returns the host of an address, or an empty string; and its port, or 0."""
     user, _, rest = _SCHEME.sub("", address).rpartition("@")
     if "/" in user:  # the @ is in the path, or the password has a slash

@@ -54,6 +54,16 @@ class NetworkPlugin(Enforcer):
         """Returns the steps for the pods of a namespace, by a description of who applies them. If there are several
         entries, a connection is decided only if all agree."""
 
+    def external_egress(
+        self,
+        namespace: str,  # noqa: ARG002 - for subclasses
+        *,
+        to_api_server: bool,  # noqa: ARG002
+    ) -> list[tuple[str, Condition]] | None:
+        """Returns the peers of its own egress rules that may be a server outside the cluster, or else the API server.
+        Each has a condition on the source and the port. None if that is not evaluated."""
+        return None
+
 
 @dataclass(frozen=True)
 class InboundProxy:

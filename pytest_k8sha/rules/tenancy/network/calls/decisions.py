@@ -73,7 +73,7 @@ class Decisions:
             return None
 
         denials = []
-        for endpoint in self._dns_endpoints or _possible_dns_endpoints():
+        for endpoint in self.dns_endpoints or _possible_dns_endpoints():
             for rule in rules_for(policies, "Egress", endpoint):
                 if any(map(self._may_be_resolver, rule.peers)):
                     return None
@@ -103,10 +103,10 @@ class Decisions:
     def _may_be_resolver(self, peer: Peer) -> bool:
         if peer.ip_block or "node-local" in str(peer.pod_selector):  # a cache on the node
             return True
-        return not self._dns_endpoints and peer.namespace_selector is not None
+        return not self.dns_endpoints and peer.namespace_selector is not None
 
     @cached_property
-    def _dns_endpoints(self) -> list[Endpoint]:
+    def dns_endpoints(self) -> list[Endpoint]:
         endpoints = []
         for service in self._network.services.values():
             if labels_of(service).get("k8s-app") == "kube-dns":
