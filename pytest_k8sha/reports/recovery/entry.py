@@ -16,6 +16,8 @@ from pytest_k8sha.reports.recovery.rows import PointRow, RestoreRow, deciding_re
 UNKNOWN = "unknown"
 MAX_PROOF_AGE = 365 * DAY
 """An older restore says nothing about today's backups. The continuity plan has the same limit for drills."""
+LOST_WITH_CLUSTER = ("volume", "nothing")
+"""The values of ``survives`` for a copy that is inside the cluster."""
 
 _MINOR_CONTENT = {"replaceable": "replaceable", "unused": "unused", "backups": "holds backups"}
 _SURVIVED_LOSS = {
@@ -87,7 +89,9 @@ class DataEntry:
         state = _BY_CODE.get(self.point.status, DataState.UNKNOWN)
         if state is not DataState.BACKED_UP or self.point.survives in {"region", "cluster"}:
             return state
-        return DataState.IN_CLUSTER if self.point.survives in _SURVIVED_LOSS else DataState.UNKNOWN
+        return (
+            DataState.IN_CLUSTER if self.point.survives in LOST_WITH_CLUSTER else DataState.UNKNOWN
+        )
 
     @property
     def was_restored(self) -> bool:
@@ -153,13 +157,19 @@ class DataEntry:
     @property
     def restored(self) -> str:
         """The last real restore in a few words."""
+        age = f" ({self.restore_age} ago)" if self.restore else ""
+        return self.restore_result + age
+
+    @property
+    def restore_age(self) -> str:
+        return format_age(self.now - seconds_or_zero(self.restore.time)) if self.restore else ""
+
+    @property
+    def restore_result(self) -> str:
         if self.restore:
-            age = format_age(self.now - seconds_or_zero(self.restore.time))
-            if self.is_proved:
-                return f"restores ({age} ago)"
-            return f"{self.restore.verdict} {age} ago"
+            return "restores" if self.is_proved else str(self.restore.verdict)
         if any(self._restores_by_claim):
-            return "only some claims"
+            return "some claims"
         if self.restores:
             return str(Verdict.INCONCLUSIVE)
         return "not verified" if self.point.last_restore else "no record"

@@ -84,7 +84,7 @@ def recovery_table(model: ReportModel) -> RecoveryTable:
     for result in results:
         uid = _cluster_uid(model, result)
         for entry in _entries(result, _restores_of_cluster(model, result, uid)):
-            entries[result.cluster, uid, entry.point.data] = entry
+            entries[result.cluster, uid, entry.point.parts[0]] = entry
 
     unread = {result.cluster for result in results if _is_unread(result)}
     if results:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shutil
 import textwrap
 from typing import TYPE_CHECKING
 
@@ -10,7 +11,14 @@ from pytest_k8sha.core.tables import aligned_table, markdown_table
 from pytest_k8sha.core.text import one_line
 from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.overview.priorities import ESSENTIAL, EXPLANATION, EXTRA
-from pytest_k8sha.reports.recovery.entry import UNKNOWN, DataEntry, DataState, format_age
+from pytest_k8sha.reports.recovery.entry import (
+    LOST_WITH_CLUSTER,
+    UNKNOWN,
+    DataEntry,
+    DataState,
+    format_age,
+)
+from pytest_k8sha.reports.screen import COLUMNS as SCREEN_WIDTH
 from pytest_k8sha.reports.screen import ScreenSection
 
 if TYPE_CHECKING:
@@ -23,8 +31,8 @@ MOST_ROWS = 10
 MARKDOWN_ROWS = 50
 COLUMNS = ("Saved by", "Last success", "Copy is in", "Copy survives", "Last real restore")
 
-_HEADER = ("DATA", "SAVED BY", "AGE", "COPY IN", "SURVIVES", "REAL RESTORE")
-_SHORTENED_COLUMNS = {0: 1.0, 1: 1.5, 3: 1.3}
+_HEADER = ("DATA", "SAVED BY", "AGE", "COPY IN", "SURVIVES", "RESTORE")
+_SHORTENED_COLUMNS = {0: 1.0, 1: 1.7, 3: 1.7}
 """The columns that can be shortened, with a weight for their width: the name of the data is shortened last."""
 _MARKDOWN_SYNTAX = re.compile(r"[\\`*_|<>\[\]&~$@]")
 
@@ -95,12 +103,13 @@ def _cells(entry: DataEntry) -> list[str]:
 
 
 def _compact(table: RecoveryTable, count: int) -> list[str]:
-    """Returns a line of at most `WIDTH` columns for each of the worst entries."""
+    """Returns a line for each of the worst entries. It is wider than `WIDTH` only if the terminal is."""
+    width = min(max(shutil.get_terminal_size().columns, WIDTH), SCREEN_WIDTH)
     rows = [list(_HEADER)]
     rows += [_short_cells(table, entry) for entry in table.entries[:count]]
 
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    excess = sum(widths) + 2 * (len(widths) - 1) - WIDTH
+    excess = sum(widths) + 2 * (len(widths) - 1) - width
     for _ in range(excess):
         widest = max(_SHORTENED_COLUMNS, key=lambda at: widths[at] * _SHORTENED_COLUMNS[at])
         widths[widest] -= 1
@@ -123,8 +132,12 @@ def _short_cells(table: RecoveryTable, entry: DataEntry) -> list[str]:
     if survives not in {"-", UNKNOWN}:
         survives = point.survives
 
-    restored = entry.restored.replace(" ago", "")
-    cells = [name, tool, _short_age(entry), entry.store, survives, restored]
+    store = entry.store.removeprefix("the ").removeprefix("bucket ")
+    if point.survives in LOST_WITH_CLUSTER:
+        store = "in-cluster"
+
+    restored = f"{entry.restore_result} {entry.restore_age.replace(' ', '')}"
+    cells = [name, tool, _short_age(entry), store, survives, restored]
     return [one_line(cell) for cell in cells]
 
 
@@ -141,7 +154,7 @@ def _short_age(entry: DataEntry) -> str:
         DataState.UNKNOWN.code: "?",
     }
     archiving = " +WAL" if point.is_continuous else ""
-    return format_age(point.age) + suffixes.get(point.status, archiving)
+    return format_age(point.age).replace(" ", "") + suffixes.get(point.status, archiving)
 
 
 def _shortened(text: str, width: int) -> str:

@@ -261,6 +261,31 @@ def test_a_copy_of_the_claim_itself_is_no_restored_one(monkeypatch: pytest.Monke
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE, judge.findings
 
 
+@pytest.mark.parametrize(
+    ("content", "verdict"), [("1 bytes, x", "passed"), ("1 bytes, y", "failed")]
+)
+def test_a_restored_claim_is_a_real_restore_of_its_source(
+    monkeypatch: pytest.MonkeyPatch, content: str, verdict: str
+) -> None:
+    """It has the date of the restore, and not that of the comparison."""
+    created = "2026-01-05T10:00:00Z"
+    copy = {"metadata": {"creationTimestamp": created}, "spec": {}}
+    cluster: Any = SimpleNamespace(
+        name="east", resource=lambda *_: SimpleNamespace(get=lambda *_: copy)
+    )
+    files = {"a": Entry(0o100644, 0, 0, "1 bytes, x")}
+    restored = {"a": Entry(0o100644, 0, 0, content)}
+    monkeypatch.setattr(restore_volumes, "_read_claims", lambda *_: (files, restored, files))
+    judge = Judge()
+
+    restore_volumes.restored(
+        judge, cluster, [VolumePlan(namespace="shop", claim="photos", restored="photos-2")]
+    )
+
+    (row,) = judge.tables["real restores"]
+    assert (row["name"], row["verdict"], row["time"]) == ("photos", verdict, created)
+
+
 def test_a_claim_whose_snapshots_are_all_being_deleted_is_open() -> None:
     """Velero makes one for a moment, to copy the data from it. That no other is kept breaks no promise by itself."""
     judge = snapshotted(["photos"], [], deletionTimestamp="2026-12-17T11:00:00Z")

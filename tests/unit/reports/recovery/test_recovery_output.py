@@ -92,7 +92,8 @@ def test_a_read_only_run_never_says_restores(model_of):
         assert "restores" not in form
 
 
-def test_a_thousand_claims_take_a_few_narrow_rows(model_of):
+def test_a_thousand_claims_take_a_few_narrow_rows(model_of, monkeypatch):
+    monkeypatch.setenv("COLUMNS", "80")
     rows = [point(f"{'long-' * 20}{number}", status="overdue") for number in range(100)]
     large = model_of(*(coverage(*rows, cluster=f"cluster-{number}") for number in range(10)))
     model = ordinary_check()
