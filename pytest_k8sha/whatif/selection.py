@@ -25,6 +25,7 @@ DEFAULT_REHEARSALS = (
 """The checks that use a copy, and need no option."""
 
 STANDBY_REHEARSAL = "AVL-WIF-008"
+STANDBY_CREDENTIALS = "FLT-DRF-002"
 WHOLE_CLUSTER = "cluster"
 """The value of ``--lose`` that stands for the cluster itself."""
 RECOVERY_CHECKS = ("RST-COV-001",)

@@ -220,7 +220,7 @@ OTHERS |= {
     "federation-pods",
 }
 OTHERS |= {"probed-network"}
-OTHERS |= {"whatif", "restarts", "changes", "upgrade"}  # tests/integration/whatif
+OTHERS |= {"whatif", "standby", "restarts", "changes", "upgrade"}  # tests/integration/whatif
 
 
 HERE = {name: mutant for name, mutant in MUTANTS.items() if mutant.suite not in OTHERS}

@@ -18,6 +18,7 @@ from pytest_k8sha.reports.overview.priorities import ESSENTIAL, EXPLANATION, EXT
 from pytest_k8sha.reports.screen import ScreenSection, cut, first_sentences, wrap
 from pytest_k8sha.reports.threshold import is_open
 from pytest_k8sha.reports.whatif import answer
+from pytest_k8sha.whatif.selection import STANDBY_REHEARSAL
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import ReportModel, Result
@@ -98,7 +99,9 @@ class Notices:
         open_results = [result for result in self.model.results if is_open(result)]
         stopped = [r for r in open_results if r.check.startswith("AVL-WIF-") and not r.findings]
         if stopped:
-            yield status(f"losses and drains were not rehearsed: {stopped[0].reason}", 3)
+            is_standby = stopped[0].check == STANDBY_REHEARSAL
+            subject = "the standby was" if is_standby else "losses and drains were"
+            yield status(f"{subject} not rehearsed: {stopped[0].reason}", 3)
 
         permissions = missing_rights.permissions(self.model)
         if permissions:
@@ -155,6 +158,10 @@ class Notices:
         if releases.were_tested(self.model):
             # The paragraph of each release says what was not tested.
             results = [result for result in results if not result.check.startswith("AVL-REL-")]
+
+        if answer.is_whole_run(self.model):
+            # The rehearsal of a standby runs on every cluster, and a primary is not expected to be one.
+            results = [r for r in results if r.reason_code is not ReasonCode.NOT_REQUESTED]
 
         selected: set[str] = set()
         for run in self.model.runs:

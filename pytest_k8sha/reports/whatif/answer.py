@@ -17,12 +17,14 @@ from pytest_k8sha.reports.dependencies.text import block_on_hang, depend_on
 from pytest_k8sha.reports.labels import listed, plural
 from pytest_k8sha.reports.model import WORST_FIRST, Finding, ReportModel, Result, severity_rank
 from pytest_k8sha.reports.whatif import rows
+from pytest_k8sha.whatif.selection import RECOVERY_CHECKS, STANDBY_CREDENTIALS, STANDBY_REHEARSAL
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.graph import DependencyMap
 
 _ON_REQUEST = (*REHEARSALS, "AVL-UPG-")
 _CHECKS = (*_ON_REQUEST, "AVL-STA-", "AVL-USE-", "AVL-RUN-002", "AVL-RUN-003")
+_CLUSTER_LOSS = (STANDBY_REHEARSAL, STANDBY_CREDENTIALS, *RECOVERY_CHECKS)
 _OPEN = (Verdict.FAILED, Verdict.INCONCLUSIVE)
 _COPY = "the copy"
 """The skipped subject under which checks list what a copy cannot know."""
@@ -89,25 +91,40 @@ class WhatIfAnswer:
 
 def is_whole_run(model: ReportModel) -> bool:
     """Whether the run has only checks of `k8sha whatif`."""
+    if loses_cluster(model):
+        return True
     return _was_rehearsed(model.results) and all(
         result.check.startswith(_CHECKS) for result in model.results
     )
 
 
+def loses_cluster(model: ReportModel) -> bool:
+    """Whether the run has the checks of `k8sha whatif --lose cluster`, and only checks of that command."""
+    checks = {result.check for result in model.results}
+    has_recovery = any(check.startswith(RECOVERY_CHECKS) for check in checks)
+    is_whatif = all(check.startswith(_CHECKS + _CLUSTER_LOSS) for check in checks)
+    return STANDBY_REHEARSAL in checks and has_recovery and is_whatif
+
+
 def answers(model: ReportModel) -> list[WhatIfAnswer]:
     """Returns an answer for each cluster with a rehearsal, starting with the most failures."""
     clusters = [cluster for cluster in model.clusters if _was_rehearsed(cluster.results)]
+    checks: tuple[str, ...] = _CHECKS
+    if loses_cluster(model):
+        clusters = [cluster for cluster in model.clusters if cluster.results]
+        checks += _CLUSTER_LOSS
     clusters.sort(key=lambda cluster: -cluster.totals.failed)
 
     by_cluster = []
     for cluster in clusters:
-        results = [result for result in cluster.results if result.check.startswith(_CHECKS)]
+        results = [result for result in cluster.results if result.check.startswith(checks)]
         dependencies = model.dependencies.get(cluster.name)
         outages = [] if dependencies is None else _outages(results, dependencies)
         answer = WhatIfAnswer(
             cluster.name, results, _sentences(results), _unknown(results), outages
         )
-        by_cluster.append(answer)
+        if answer.sentences or answer.unknown or _was_rehearsed(results):
+            by_cluster.append(answer)
     return by_cluster
 
 
@@ -213,9 +230,15 @@ def _of_result(result: Result) -> Iterator[Sentence]:
         yield _sentence(row.verdict, row.summary, losses, row.subject)
 
     summarized = "\n".join(row.summary for row in summaries)
+    is_cluster_loss = result.check.startswith(_CLUSTER_LOSS)
+    if is_cluster_loss:
+        findings.sort(key=lambda finding: finding.suggestion)
+
     for finding in findings:
         # In a result with scenarios, each of these findings describes its worst scenario.
         text = _with_subject(finding) if scenarios else f"{finding.subject}: {finding.seen}"
+        if is_cluster_loss and finding.suggestion:
+            text = f"Suggestion: {text}"
         sentence = _sentence(finding.verdict, text, losses, _namespaced_subject(finding))
         is_repeated = legacy_findings.without_scenario_count(sentence.statement) in summarized
         if not finding.accepted and not is_repeated:

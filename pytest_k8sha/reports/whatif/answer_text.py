@@ -11,8 +11,9 @@ from pytest_k8sha.core.tables import aligned_table
 from pytest_k8sha.core.text import one_line, printable
 from pytest_k8sha.reports.dependencies.text import POSSIBLE
 from pytest_k8sha.reports.labels import listed, plural
+from pytest_k8sha.reports.recovery.standby import standby_answers
 from pytest_k8sha.reports.screen import COLUMNS, ScreenSection, wrap
-from pytest_k8sha.reports.whatif.answer import Sentence, answers
+from pytest_k8sha.reports.whatif.answer import Sentence, answers, loses_cluster
 from pytest_k8sha.reports.whatif.heat_map import VERDICT_STATES, Column, Grid, HeatMap
 
 if TYPE_CHECKING:
@@ -26,6 +27,9 @@ _UNKNOWN = (1, 3, 3, 4, 4, 5, 5, 10, 30)
 _NEEDS = (0, 0, 0, 5, 5, 5, 5, 10, 30)
 _FIELDS = (3, 4, 6, 8, 10, 12, 16, 20, 30, 50, 100, 200)
 _GAPS = "k8sha findings --not-evaluated"
+_NO_STANDBY = (
+    "No standby was rehearsed. If there is one, add it with --cluster, and name it with --standby."
+)
 _MAP_COLUMNS = 9
 _NAME_WIDTH = 36
 _HEADING_WIDTH = 14
@@ -34,10 +38,13 @@ _HEADING_WIDTH = 14
 def parts(model: ReportModel, priority: int, arguments: str = "") -> Iterator[ScreenSection]:
     """Yields the sentences, the heat map and the gaps of each cluster. The shortest versions have ``priority``.
     ``arguments`` is added to each suggested command."""
+    if loses_cluster(model) and not standby_answers(model):
+        yield _growing([wrap(_NO_STANDBY)], priority)
+
     for answer in answers(model):
         heading = [""]
         if len(model.clusters) > 1:
-            heading += wrap(f"{answer.cluster}:")
+            heading += wrap(f"{answer.cluster or 'all clusters'}:")
         if answer.scope:
             heading += wrap(answer.scope, limit=3)
 
