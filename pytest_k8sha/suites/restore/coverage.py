@@ -138,7 +138,6 @@ _SCHEDULE_BACKUPS = (
         "serviceaccounts",
         "cronjobs.batch",
         "jobs.batch",
-        "replicationsources.volsync.backube",
     ],
     on_copy="configuration",
     needs_cluster="all claims, volumes and backup schedules",
@@ -146,7 +145,7 @@ _SCHEDULE_BACKUPS = (
 def check_coverage(
     cluster: Cluster, namespaces: list[str], judge: Judge, restore_plan: RestorePlan
 ) -> None:
-    """A claim passes if Velero, Longhorn, CloudNativePG, regular CSI snapshots or a backup CronJob
+    """A claim passes if Velero, Longhorn, CloudNativePG, VolSync, K8up, regular CSI snapshots or a backup CronJob
     [cover it](backups.md#what-has-no-backup). The check does not show that a backup restores.
     There is one finding for each workload, and one for the other claims of each namespace. Without
     any backup tool, there is one for the cluster.
@@ -154,6 +153,19 @@ def check_coverage(
     A schedule counts only with a recent success. The claim fails if there is none within the longest
     interval of the schedule plus half of that interval (at least 1 h, at most 12 h). It is skipped
     until the first backup is due, and if a rare schedule last succeeded more than 35 days ago.
+
+    Velero needs a completed PodVolumeBackup or DataUpload of the claim, or a Backup that counts
+    snapshots. The claim is skipped if only a `PartiallyFailed` Backup copied it. Snapshots without
+    `snapshotMoveData` stay in their storage. With Velero, VolSync and K8up, a claim that is newer than
+    the last backup is skipped.
+
+    CloudNativePG does not count if WAL archiving fails, if its ObjectStore or Secret is missing, or if
+    the current server name has no base backup. VolSync does not count if two claims share a restic
+    repository, or if a manual trigger turns off the schedule. A claim is skipped if it relies on
+    Syncthing, or on a PreBackupPod of K8up.
+
+    The last restore is a completed Restore of Velero or K8up that wrote this data, or another ready
+    CloudNativePG Cluster that was bootstrapped from these backups.
 
     A CronJob does not count if it lacks a Service, claim, ConfigMap, service account or Secret, or if
     a network policy keeps it from its database or store. Secrets are checked if they can be listed.

@@ -264,9 +264,9 @@ class TestWithVelero:
         assert lab.finding(*patches, overlay=overlay).verdict is SKIPPED
 
     def test_a_tool_that_is_not_read_may_cover_what_velero_does_not(self, lab):
-        with lab.kinds("k8up.io", "Archive"):
+        with lab.kinds("cr.kanister.io", "Blueprint"):
             finding = lab.finding(ELSEWHERE)
-        assert (finding.verdict, "K8up" in finding.seen) == (SKIPPED, True)
+        assert (finding.verdict, "Kanister" in finding.seen) == (SKIPPED, True)
 
     def test_schedules_that_a_copy_lacks_are_not_taken_as_absent(self, lab):
         namespaces = lab.admin.resource("v1", "Namespace")
