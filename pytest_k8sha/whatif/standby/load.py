@@ -88,7 +88,7 @@ def _check_limits(
             label = f"{_NAMES[resource]} limit of {pod_resources.show(resource, limit)}"
             scale_up.fail(
                 f"overloaded:{resource}:{name}",
-                f"with the measured load, container {name} needs {100 * needed / limit:.0f} % of its {label}",
+                f"with the measured load, container {name} needs {100 * needed / float(limit):.0f} % of its {label}",
                 f"raise the {_NAMES[resource]} limit of container {name}",
             )
 

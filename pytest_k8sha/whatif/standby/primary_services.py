@@ -26,7 +26,7 @@ def judge(
     primary: ClusterView,
     standby: ClusterView,
 ) -> list[Finding]:
-    """Fails the workloads that cannot pull their images. Returns the findings about calls and ``missing`` workloads."""
+    """Fails the workloads that lack their registry or a Service. Returns the other findings."""
     served = _addresses(primary)
     # An address that both clusters serve is expected to move to the standby.
     own = _addresses(standby)
@@ -52,7 +52,27 @@ def judge(
                 condition = f"the registry in {standby.name} must take over first"
                 scale_up.mark_unknown(f"{pulled_from(host)}; {condition}")
 
+    _check_called_services(scale_ups, primary, standby)
     return [*findings, *_calls(scale_ups, lost, primary, standby)]
+
+
+def _check_called_services(
+    scale_ups: Sequence[ScaleUp], primary: ClusterView, standby: ClusterView
+) -> None:
+    """Finds the addresses that name a Service only in the primary. AVL-SEL-002 skips workloads at 0 replicas."""
+    stopped = {str(s.pair.standby.ref): s for s in scale_ups if not s.pair.standby.replicas}
+    never_resolved = {(address.caller, address.target) for address in primary.calls.unresolved}
+    for address in standby.calls.unresolved:
+        scale_up = stopped.get(address.caller)
+        if not scale_up or (address.caller, address.target) in never_resolved:
+            continue
+
+        text = f"it is configured to call {address.target}, which matches no Service"
+        if address.is_certain:
+            remedy = "create that Service, or correct the address"
+            scale_up.fail(f"route-missing:{address.target}", text, remedy)
+        else:
+            scale_up.mark_unknown(text)
 
 
 def _calls(

@@ -4,6 +4,7 @@ from fnmatch import fnmatchcase
 
 UNCOVERED_CHECKS = {
     "AVL-STA-009": "its evidence is the answer of an image registry during the run",
+    "AVL-WIF-008": "it needs two clusters with different objects, and the cases share one",
     "AVL-VIP-001": "it asks hosts for a virtual address, and reads no object",
     "TEN-OBJ-001": "its mutants are faulty Tenant controllers, which must run",
     "FLT-ALR-001": "it reads no object and no clock, only what Prometheus and Alertmanager report now",
