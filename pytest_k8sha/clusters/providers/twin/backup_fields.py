@@ -33,6 +33,7 @@ _FIELDS = {
         "spec.backup.schedule spec.backend.s3.endpoint spec.backend.rest.url spec.backup.backend.s3.endpoint "
         "spec.backup.backend.rest.url"
     ),
+    "longhorn.io/BackupTarget": "spec.backupTargetURL spec.credentialSecret",
     "k8up.io/Snapshot": "spec.date spec.paths",
 }
 # A name, host, path or time, or a schedule such as "@daily-random".

@@ -102,6 +102,9 @@ class BackupJob:
     @cached_property
     def possible_sources(self) -> list[Claim]:
         """The claims that it may copy, although its settings do not show that."""
+        if "volumesnapshot" in self._script:  # its snapshots name their claims
+            return []
+
         has_outside_source = any(edge.port in DATA_PORTS for edge in self._outside_edges)
         has_outside_source |= any(_is_outside(entry.host) for entry in self._other_databases)
         if self.dumped or has_outside_source:
@@ -181,7 +184,7 @@ class BackupJob:
         if not remote and not local:  # it may write next to the data
             local = [self._stores.in_claim(c.namespace, c.name) for c in self._written_sources]
 
-        if not remote and self._may_upload:
+        if not remote and self.may_upload:
             remote = [Store("")]
         if self.has_hidden_steps:  # a temporary volume is then probably not the last place
             local = [store for store in local if store.survives is not Survives.NOTHING]
@@ -257,7 +260,8 @@ class BackupJob:
         return next((text for key, text in self._variables.items() if key in _REPOSITORIES), "")
 
     @cached_property
-    def _may_upload(self) -> bool:
+    def may_upload(self) -> bool:
+        """Whether it has a program or a credential with which it can send data elsewhere."""
         names = [reference.name for reference in references(self.pod) if reference.kind == "Secret"]
         text = _words("\n".join([self._programs, self._script, *self._variables, *names]))
         if self._repository.startswith("/"):
@@ -274,7 +278,7 @@ class BackupJob:
 
         # A workload's claim at /backup is the source, unless the job only dumps a database.
         only_dumps = self._engines and self.dumped and not _COPY_PROGRAM.search(self._script)
-        if only_dumps and not self._may_upload:
+        if only_dumps and not self.may_upload:
             candidates += named
 
         claims = [volume for volume in self._volumes if claim_of(volume)]
@@ -282,7 +286,7 @@ class BackupJob:
             return candidates
 
         # Without another source, it copies one of these claims.
-        receiving = [] if self._may_upload and len(claims) == 1 else named
+        receiving = [] if self.may_upload and len(claims) == 1 else named
         return [volume for volume in candidates if volume in receiving or volume not in claims]
 
     @property

@@ -56,7 +56,7 @@ def _answers(objects: ClusterObjects, job: BackupJob) -> Iterator[Coverage]:
         possible = job.possible_sources
     else:
         answers = []
-        possible = [] if job.store.is_in_cluster else _mirrored(job)
+        possible = _mirrored(job) if job.may_upload and not job.store.is_in_cluster else []
 
     if not job.obj["spec"].get("suspend") and not result.is_overdue:
         reason = f"{job.name} may back it up (its settings do not show what it copies)"

@@ -10,7 +10,7 @@ from fnmatch import fnmatchcase
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.dependencies.addresses import Address
+from pytest_k8sha.clusters.dependencies.addresses import Address, has_top_level_domain
 from pytest_k8sha.clusters.dependencies.graph import parts_of
 from pytest_k8sha.clusters.dependencies.routes import GATEWAY_API, route_edges
 from pytest_k8sha.clusters.dependencies.services import Services, split_cluster_suffix
@@ -77,7 +77,7 @@ class Hosts:
         if split_cluster_suffix(host)[1] in {".svc", ".svc.cluster.local"}:
             is_alias = self._dns.has_name(host, namespace)
             return Server(host, None if is_alias else True)
-        if target and not self._may_be_own_name(host):
+        if target and not (self._ends_in_namespace(host) or self._may_be_own_name(host)):
             return Server(host, is_inside=False)
         return Server(host, None)
 
@@ -133,6 +133,12 @@ class Hosts:
             for address in endpoint.get("addresses") or ():
                 return self.server_at(address, 0, "", depth + 1)
         return Server(target, None)
+
+    def _ends_in_namespace(self, host: str) -> bool:
+        """Whether a host, such as ``minio.backup``, seems to mean a Service that does not exist."""
+        _, _, domain = host.rpartition(".")
+        namespaces = map(name_of, self._objects.list("", "Namespace"))
+        return not has_top_level_domain(host) and domain in namespaces
 
     def _may_be_own_name(self, host: str) -> bool:
         """Whether a DNS record or a route that is not visible may lead to an object store in this cluster."""
@@ -208,7 +214,9 @@ def _ports(service: Object, key: str) -> list[int]:
 
 
 def _is_object_store(pod: Object) -> bool:
-    return any(OBJECT_STORE.search(program_of(c)) for c in pod["spec"].get("containers") or ())
+    # All daemons of Ceph have one image, so its gateway is known by the container's name.
+    containers = pod["spec"].get("containers") or ()
+    return any(OBJECT_STORE.search(program_of(c)) or c.get("name") == "rgw" for c in containers)
 
 
 def is_ip_address(host: str) -> bool:

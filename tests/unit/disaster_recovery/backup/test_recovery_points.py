@@ -167,7 +167,7 @@ ADDRESSES = {
     "on-node rest:https://user:hunter2@minio/b",
     "CLUSTER": "cloud nas on-nas s3://b gs:b:/ sftp:user@10.9.9.9:b s3:s3.eu-west-1.amazonaws.com/b",
     "REGION": "https://s3.us-east-2.amazonaws.com",
-    "UNKNOWN": "gateway other.example.com redacted-0123456789abcdef $(HOST) http://[ https://hunter2/x@minio",
+    "UNKNOWN": "gateway gone.kube-system other.example.com redacted-0123456789abcdef $(HOST) http://[ https://hunter2/x@minio",
 }
 
 
@@ -293,6 +293,8 @@ def test_a_secret_that_cannot_be_listed_is_not_missing():
     "other",
     [
         job("mongodump", image="mongo", env=[{"name": "DB_HOST", "value": "db"}]),
+        job("kubectl create -f volumesnapshot.yaml", image="kubectl"),
+        make("snapscheduler.backube/v1/SnapshotSchedule", namespace="blog"),
         job("etcdctl snapshot save", image="etcd"),
         job("pg_dump postgres://managed.example.com/app"),
         job("pg_dump -h managed.example.com"),
