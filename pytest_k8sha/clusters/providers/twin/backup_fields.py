@@ -57,5 +57,6 @@ def _restored(original: Any, redacted: Any, path: Sequence[str]) -> Any:
         return redacted
 
     if "://" in original:
-        return placeholders.url(original)
+        # An NFS URL has a colon without a port: nfs://host:/path.
+        return placeholders.url(re.sub(r"^(nfs://[\w.-]+):/", r"\1/", original))
     return original if _PLAIN.fullmatch(original) else redacted

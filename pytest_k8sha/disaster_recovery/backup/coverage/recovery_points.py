@@ -166,6 +166,8 @@ def _row(
 
 
 def _status(answer: Coverage) -> Status:
+    if answer.state is State.IN_CLUSTER and not answer.saved_by:  # it only holds backups
+        return "no-backup"
     return "overdue" if answer.is_overdue else _STATUS.get(answer.state, "no-backup")
 
 

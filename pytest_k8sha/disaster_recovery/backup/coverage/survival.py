@@ -46,7 +46,9 @@ def by_store(answer: Coverage, copies: Sequence[Coverage] = ()) -> Coverage:
 
 def _into_itself(answer: Coverage, store: Store) -> Coverage:
     """Returns the answer for a claim in which its own backups are, or would be."""
+    remedy = _remedy(store)
     if answer.state > State.UNKNOWN:
+        remedy += "; if the volume has other data too, back it up there"
         answer = replace(answer, saved_by="", last_success="")
 
     lost_with = "this volume or the cluster" if store.is_in_cluster else "this volume"
@@ -56,7 +58,7 @@ def _into_itself(answer: Coverage, store: Store) -> Coverage:
         answer,
         state=State.IN_CLUSTER,
         reason=f"{answer.reason}; {loss}",
-        remedy=_remedy(store),
+        remedy=remedy,
         store=replace(store, survives=Survives.NOTHING),
         is_overdue=False,
         doubt="The volume itself is outside the cluster" if is_outside else answer.doubt,

@@ -8,6 +8,7 @@ import pytest
 
 from pytest_k8sha.clusters.kube.discovery import Kind
 from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
+from pytest_k8sha.clusters.providers.twin.redaction import redact
 from pytest_k8sha.core import clock, yaml_io
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.objects import name_of
@@ -387,6 +388,7 @@ def longhorn(url, *keys):
     ("objects", "survives"),
     [
         (longhorn("nfs://nfs.shop:/backups"), "volume"),
+        (list(map(redact, longhorn("nfs://nfs.shop:/backups"))), "volume"),
         (longhorn("cifs://10.9.9.9/backups"), "cluster"),
         (longhorn("s3://backups@us-east-1/"), "cluster"),
         (longhorn("s3://backups@us-east-1/", "AWS_ENDPOINTS"), "unknown"),
