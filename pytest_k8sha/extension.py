@@ -67,6 +67,7 @@ if TYPE_CHECKING:
         DumpRestore as DumpRestore,
     )
     from pytest_k8sha.disaster_recovery.backup.databases.dump_stores import DumpBucket
+    from pytest_k8sha.disaster_recovery.backup.databases.physical_recovery import PhysicalBackup
     from pytest_k8sha.disaster_recovery.backup.databases.restorable import (
         RestorableDatabase as RestorableDatabase,
     )
@@ -428,6 +429,8 @@ class StorageSystem:
     ledger_stores: Sequence[LedgerStore] | Lazy = ()
     record_stores: Sequence[tuple[str, Callable[[str], Store]]] | Lazy = ()
     """A URL scheme, such as ``s3``, and the function that opens a store of nightly records with that scheme."""
+    physical_backups: Sequence[Callable[[Plan], list[PhysicalBackup]]] | Lazy = ()
+    """Returns the database backups in a restore plan that the ``recover`` step of a drill can name."""
 
 
 if not TYPE_CHECKING:  # hidden from type checkers, so that they report a misspelled name

@@ -6,11 +6,12 @@ import base64
 import os
 import secrets
 import socket
+import ssl
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
-from urllib.request import ProxyHandler, build_opener
+from urllib.request import HTTPSHandler, ProxyHandler, build_opener
 
 import pytest
 
@@ -54,6 +55,8 @@ class MinioServer:
     region: str
     access_key: str
     secret_key: str = field(repr=False)
+    certificate: str | None = None
+    """The file of its self-signed certificate, if it serves TLS."""
 
     @property
     def env(self) -> dict[str, str]:
@@ -76,6 +79,7 @@ class MinioServer:
             region_name=self.region,
             aws_access_key_id=self.access_key,
             aws_secret_access_key=self.secret_key,
+            verify=self.certificate,
             config=Config(s3={"addressing_style": "path"}),
         )
 
@@ -88,6 +92,7 @@ def minio_server(
     region: str = "us-east-1",
     access_key: str = "",
     secret_key: str = "",
+    tls: bool = False,
 ) -> Iterator[MinioServer]:
     """Runs a single server without buckets, with its data and log in ``folder``. It supports versioning, object lock
     and default encryption. ``host`` is an address of this machine; the credentials are random unless given."""
@@ -95,10 +100,11 @@ def minio_server(
     with socket.create_server((host, 0)) as listener:
         address = f"{host}:{listener.getsockname()[1]}"
     server = MinioServer(
-        f"http://{address}",
+        f"https://{address}" if tls else f"http://{address}",
         region,
         access_key or secrets.token_hex(8),
         secret_key or secrets.token_hex(16),
+        _create_certificate(folder / ".minio" / "certs", host) if tls else None,
     )
     env = OFFLINE | {
         "HOME": str(folder),
@@ -116,11 +122,13 @@ def minio_server(
         die_with_parent=True,
     )
 
+    https = HTTPSHandler(context=ssl.create_default_context(cafile=server.certificate))
+
     def is_ready() -> bool:
         if process.code is not None:
             pytest.fail(f"MinIO exited with code {process.code}: {log.read_text()[-1000:]}")
         try:
-            with build_opener(ProxyHandler({})).open(
+            with build_opener(ProxyHandler({}), https).open(
                 f"{server.url}/minio/health/cluster", timeout=5
             ):
                 return True
@@ -132,3 +140,12 @@ def minio_server(
         yield server
     finally:
         process.end(5)
+
+
+def _create_certificate(folder: Path, host: str) -> str:
+    folder.mkdir(parents=True)
+    request = "openssl req -x509 -newkey rsa:2048 -nodes -keyout private.key -out public.crt"
+    # Older versions of pgBackRest compare an address only with the DNS names.
+    names = ["-subj", f"/CN={host}", "-addext", f"subjectAltName=DNS:{host},IP:{host}"]
+    processes.run([*request.split(), *names], cwd=folder, timeout=60)
+    return str(folder / "public.crt")

@@ -15,7 +15,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.drills import standby
 from pytest_k8sha.drills.context import Context, StepOutcome
 from pytest_k8sha.drills.spec import DrillStep, Location, step_id, walk
-from pytest_k8sha.drills.step_kinds import actions, faults, questions, workflows
+from pytest_k8sha.drills.step_kinds import actions, database_recovery, faults, questions, workflows
 from pytest_k8sha.drills.step_kinds.backups import Backups
 from pytest_k8sha.drills.step_kinds.verify import verify
 from pytest_k8sha.faults.chaos.experiment import Aborted
@@ -153,6 +153,8 @@ class Executor:
             return self._backups.snapshot(step, step.snapshot)
         if step.restore:
             return self._backups.restore(step, step.restore)
+        if step.recover:
+            return database_recovery.recover(context, step, step.recover)
         if step.switch:
             return actions.switch(context, step, step.switch)
         if step.query:

@@ -149,10 +149,11 @@ def _of_restore_plan(path: Path) -> _Files:
     yield path, "restore plan"
 
     with suppress(K8shaError):  # a step that needs the plan reports its errors
-        for _, file in plan_file.paths(restore_plan.load(path)):
+        for field, file in plan_file.paths(restore_plan.load(path)):
             # Its folders are not listed: they hold all backups and records, and grow every day.
             if isfile(file):
-                yield file, "file of the restore plan"
+                has_keys = field[-1] == "config"  # that of a backup tool
+                yield file, CREDENTIALS if has_keys else "file of the restore plan"
 
 
 def _of_failover_plan(path: Path) -> _Files:
@@ -182,6 +183,8 @@ def _of_step(step: DrillStep, folder: Path) -> _Files:
         yield from _below(folder / step.experiment, "experiment")
     if step.workflow and step.workflow.file:
         yield from _below(folder / step.workflow.file, "workflow")
+    if step.recover:
+        yield from _of_restore_plan(folder / step.recover.plan)
     if step.query:
         yield from _of_secret_reference(step.query.token, folder)
     if step.command:

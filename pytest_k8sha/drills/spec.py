@@ -35,6 +35,7 @@ KINDS = (
     "command",
     "manual",
     "notify",
+    "recover",
 )
 STEP_LISTS = ("setup", "steady_state", "steps", "parallel", "during", "rollback")
 
@@ -266,6 +267,13 @@ class Restore(_Part):
     )
 
 
+class Recover(_Part):
+    """The recovery of a database's backup into a temporary server on this machine."""
+
+    plan: Path = Field(description="the restore plan")
+    backup: Text = Field(description="the name of a backup in the plan's section `postgres`")
+
+
 class RaisedFinding(_Part):
     """Something to fix that a person names in an answer."""
 
@@ -344,6 +352,7 @@ class DrillStep(_Part):
     rollback: list[DrillStep] = Field(
         default=[], description="steps that undo this one when the drill does not pass"
     )
+    recover: Recover | None = None
 
     @property
     def kinds(self) -> list[str]:

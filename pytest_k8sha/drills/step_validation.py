@@ -15,10 +15,13 @@ from pytest_k8sha.core import renamed_tests
 from pytest_k8sha.core.errors import FileProblem, FileProblems, K8shaError, UsageError
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.disaster_recovery.backup import plan as restore_plan
+from pytest_k8sha.disaster_recovery.backup.databases.physical_recovery import find_backup
 from pytest_k8sha.drills.spec import (
     Condition,
     DrillStep,
     Location,
+    Recover,
     Restore,
     SiteLoss,
     Workflow,
@@ -199,6 +202,8 @@ class StepValidation:
                 return Impact.DISRUPT
         elif step.restore:
             self._restore(step, step.restore)
+        elif step.recover:
+            self._recover(step, step.recover)
         elif step.switch and step.switch not in (members := [*self._members(), "failback"]):
             raise UsageError(
                 "the failover plan has no such member", value=step.switch, allowed=members
@@ -340,6 +345,13 @@ class StepValidation:
             raise UsageError(
                 "a snapshot of etcd restores every namespace", remedy="take a snapshot of manifests"
             )
+
+    def _recover(self, step: DrillStep, recover: Recover) -> None:
+        """Validates that the restore plan has the backup, and that the cluster of its database is known."""
+        plan = restore_plan.load(self._file(recover.plan))
+        backup = find_backup(plan, recover.backup)
+        if backup.needs_cluster or self.drill.clusters:
+            self._allow(step.cluster, Impact.OBSERVE)
 
     def _verify(self, location: Location, step: DrillStep, reference: str) -> None:
         """Validates one reference of a verify step: the id of a check, or a pytest node id."""

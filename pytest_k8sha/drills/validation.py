@@ -310,5 +310,5 @@ class Validation(StepValidation):
 
 def _is_assertion(step: DrillStep) -> bool:
     """Whether a step tests something, so that it can fail the drill."""
-    asserting_kinds = {"query", "verify", "manual", "command", "restore", "workflow"}
+    asserting_kinds = {"query", "verify", "manual", "command", "restore", "recover", "workflow"}
     return not asserting_kinds.isdisjoint(step.kinds) or isinstance(step.wait, (Condition, str))

@@ -11,12 +11,15 @@ import threading
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock, commands
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable
 from pytest_k8sha.core.network import api_only
 from pytest_k8sha.core.runtime import fork, preexec, signals
+
+if TYPE_CHECKING:
+    from pwd import struct_passwd
 
 _WATCH_EVERY = 1.0
 _LINUX = sys.platform.startswith("linux")
@@ -271,6 +274,7 @@ def start(
     detached: bool = False,
     hostname: str | None = None,
     pass_fds: Sequence[int] = (),
+    user: struct_passwd | None = None,
 ) -> Program:
     """Starts a program in the background; both its outputs are appended to ``log``.
 
@@ -278,6 +282,7 @@ def start(
     Ctrl-C. With both, Linux also kills it when the calling *thread* ends, so call it from a thread that lives long.
     ``hostname``: the host name that the program sees, where the system allows it (see `Program.hostname`).
     ``pass_fds``: open files that the program inherits under the same numbers.
+    ``user``: the account that it runs as, which only root may choose.
     Raises `ProgramUnavailable` when there is no such program.
     """
     api_only.admit_program(argv)
@@ -299,6 +304,9 @@ def start(
                     die_with_parent=die_with_parent and detached, hostname=name
                 ),
                 pass_fds=tuple(pass_fds),
+                user=user.pw_uid if user else None,
+                group=user.pw_gid if user else None,
+                extra_groups=[] if user else None,
             )
 
         own_hostname = hostname if _LINUX and hostname else None

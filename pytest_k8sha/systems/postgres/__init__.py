@@ -1,6 +1,6 @@
 """Support for PostgreSQL."""
 
-from pytest_k8sha.extension import DatabaseSystem, Lazy, System
+from pytest_k8sha.extension import DatabaseSystem, Lazy, StorageSystem, System
 
 SYSTEM = System(
     "PostgreSQL",
@@ -11,6 +11,11 @@ SYSTEM = System(
             engines=Lazy.part(".database:ENGINE"),
             remedies=Lazy.part(".failover_remedies:FAILOVER_REMEDIES"),
         ),
+        StorageSystem(
+            plan_sections=Lazy.part(".recovery.plan:RESTORE_PLAN_SECTIONS"),
+            physical_backups=Lazy.part(".recovery.verdicts:PHYSICAL_BACKUPS"),
+        ),
+        Lazy("Check", ".recovery.checks:CHECKS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
     ],
 )

@@ -1,0 +1,195 @@
+"""Runs the recovery of a backup in the restore plan, and turns its result into findings."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core.durations import format_duration, text_of
+from pytest_k8sha.core.errors import (
+    EnvironmentFailure,
+    FileProblems,
+    Inconclusive,
+    NotEvaluated,
+    RequestError,
+)
+from pytest_k8sha.core.finding import Finding, Subject
+from pytest_k8sha.core.kubernetes.timestamps import format_timestamp
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.disaster_recovery.backup.databases.physical_recovery import (
+    PhysicalBackup,
+    PhysicalRecoveryResult,
+)
+from pytest_k8sha.disaster_recovery.backup.real_restores import RealRestore
+from pytest_k8sha.systems.cloudnativepg.recovery_source import SourceCluster
+from pytest_k8sha.systems.postgres.recovery.archive import Defect, DefectiveBackup
+from pytest_k8sha.systems.postgres.recovery.plan import BarmanPlan, PostgresBackupPlan
+from pytest_k8sha.systems.postgres.recovery.procedure import PostgresRecovery
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from pytest_k8sha.disaster_recovery.backup.plan import Plan
+    from pytest_k8sha.extension import Cluster
+
+_MAX_CLOCK_SKEW = 300.0
+_NEW_BACKUP = "take a new full base backup now"
+_REMEDIES = {
+    Defect.WRONG_SERVER: "use the path, and the server name or stanza, that the database archives to, "
+    "in the restore plan and in your recovery manifests",
+    Defect.NO_BASE_BACKUP: "take a base backup now, and schedule regular ones",
+    Defect.BASE_BACKUP_DAMAGED: f"{_NEW_BACKUP}, and find out what changed the files in the store",
+    Defect.WAL_MISSING: f"{_NEW_BACKUP}, and check that no lifecycle rule or job deletes WAL files",
+    Defect.WAL_DAMAGED: f"{_NEW_BACKUP}, and check that only this database writes to the archive",
+    Defect.TIMELINE_DIVERGED: "give each database its own empty server name or stanza, and take a base backup there",
+    Defect.ARCHIVING_STOPPED: "correct the archiving error in the primary's log, and set archive_timeout below the RPO",
+    Defect.TARGET_NOT_REACHED: "choose a time between the end of a base backup and the last archived commit, "
+    "or recover without a target time",
+    Defect.DATA_CORRUPT: f"keep the older backups, and run pg_amcheck on the primary; if it is intact, {_NEW_BACKUP}",
+    Defect.QUERY_FAILED: "run the query on the primary; if it is true there, check that this is that database's backup",
+}
+
+
+@dataclass(frozen=True)
+class PostgresBackup:
+    """See `PhysicalBackup`."""
+
+    plan: PostgresBackupPlan
+    workdir: Path
+    rto: float
+
+    @property
+    def name(self) -> str:
+        return self.plan.name
+
+    @property
+    def needs_cluster(self) -> bool:
+        return self.plan.needs_cluster
+
+    def recover(
+        self, cluster: Cluster | None, check_abort: Callable[[], None]
+    ) -> PhysicalRecoveryResult:
+        recovery = PostgresRecovery(self.plan)
+        findings: list[Finding] = []
+        try:
+            source = self._read_source(cluster, findings)
+            if source:
+                recovery = self._recovery_from(source)
+            recovery.run(self.workdir, check_abort)
+        except DefectiveBackup as error:
+            outcome = self._failed(error.defect, str(error))
+        except NotEvaluated as error:
+            outcome = Finding.skipped(self._subject(), str(error))
+        except (Inconclusive, EnvironmentFailure, FileProblems, RequestError) as error:
+            outcome = Finding.inconclusive(self._subject(), str(error))
+        else:
+            outcome = self._judge_recovered(recovery, source)
+            findings += self._judge_duration_and_pages(recovery)
+
+        restore = RealRestore(
+            cluster=cluster.name if cluster else "",
+            data=self.plan.ref,
+            verdict=Verdict.INCONCLUSIVE
+            if outcome.verdict is Verdict.NOT_EVALUATED
+            else outcome.verdict,
+            method="pgBackRest" if self.plan.pgbackrest else "Barman",
+            backup=recovery.backup,
+            reason="" if outcome.is_passed else outcome.seen,
+            recovered_to=recovery.recovered_to,
+            rpo=recovery.rpo,
+            duration=recovery.duration,
+        )
+        return PhysicalRecoveryResult([outcome, *findings], restore)
+
+    def _read_source(
+        self, cluster: Cluster | None, findings: list[Finding]
+    ) -> SourceCluster | None:
+        """Returns the CloudNativePG Cluster. If the plan has the store, the recovery also works after its loss."""
+        if cluster is None or self.plan.ref.kind != "Cluster":
+            return None
+
+        try:
+            return SourceCluster.read(cluster, self.plan.ref)
+        except (Inconclusive, NotEvaluated, RequestError) as error:
+            if self.needs_cluster:
+                raise
+            reason = f"the backup was not compared with the Cluster's status: {error}"
+            findings.append(Finding.skipped(self._subject("source"), reason))
+            return None
+
+    def _recovery_from(self, source: SourceCluster) -> PostgresRecovery:
+        plan = self.plan
+        if plan.needs_cluster:
+            plan = plan.model_copy(update={"barman": source.complete(plan.barman or BarmanPlan())})
+
+        # A target time may be before a major upgrade, which changes the identifier.
+        return PostgresRecovery(plan, "" if plan.target_time else source.system_id)
+
+    def _judge_recovered(self, recovery: PostgresRecovery, source: SourceCluster | None) -> Finding:
+        """The data is intact, so only its age can fail."""
+        recovered_to = recovery.recovered_to or 0.0
+        point = format_timestamp(datetime.fromtimestamp(recovered_to, UTC))
+        seen = (
+            f"base backup {recovery.backup} was recovered to {point} in {format_duration(recovery.duration)}, "
+            f"and checked with {', '.join(recovery.checked_by)}"
+        )
+        if recovery.rpo is None:
+            return Finding.passed(
+                self._subject(), f"{seen}; a target time does not measure the RPO"
+            )
+
+        if source and source.archiving_fails:
+            return self._failed(
+                Defect.ARCHIVING_STOPPED, f"the Cluster reports that WAL archiving fails; {seen}"
+            )
+        if recovered_to > recovery.listed_at + _MAX_CLOCK_SKEW:
+            reason = f"the RPO is unknown, because the database's clock is ahead of this machine's; {seen}"
+            return Finding.inconclusive(self._subject(), reason)
+
+        age = format_duration(recovery.rpo)
+        if recovery.rpo <= self.plan.max_age:
+            return Finding.passed(self._subject(), f"{seen}; the RPO is at most {age}")
+
+        too_old = f"the newest data in the archive is {age} old, and the limit is {text_of(self.plan.max_age)}"
+        if self.plan.never_idle:
+            return self._failed(Defect.ARCHIVING_STOPPED, f"{too_old}; {seen}")
+
+        return Finding.inconclusive(
+            self._subject(),
+            f"{too_old}: either archiving has stopped, or the database is idle; {seen}; "
+            "remedy: set `never_idle: true` if the database has regular writes, and otherwise raise `max_age`",
+        )
+
+    def _judge_duration_and_pages(self, recovery: PostgresRecovery) -> Iterator[Finding]:
+        if recovery.duration and recovery.duration > self.rto:
+            yield Finding.failed(
+                self._subject("duration"),
+                f"the recovery took {format_duration(recovery.duration)}, and the RTO is {text_of(self.rto)}",
+                code="recovery-too-slow",
+                remedy="take base backups more often, so that less WAL is replayed, or recover closer to the store",
+            )
+
+        if not recovery.has_checksums:
+            reason = "the database has no data checksums, so pg_checksums did not run"
+            yield Finding.skipped(self._subject("page checksums"), reason)
+
+    def _failed(self, defect: Defect, seen: str) -> Finding:
+        return Finding.failed(self._subject(), seen, code=str(defect), remedy=_REMEDIES[defect])
+
+    def _subject(self, aspect: str = "") -> Subject:
+        return Subject(f"{self.name}: {aspect}" if aspect else self.name, about=self.plan.ref)
+
+
+def backups_of(plan: Plan) -> list[PhysicalBackup]:
+    """Returns the backups in the section ``postgres`` of a restore plan."""
+    section = plan.postgres
+    if section is None:
+        return []
+    return [
+        PostgresBackup(backup, section.workdir, plan.objectives.rto) for backup in section.backups
+    ]
+
+
+PHYSICAL_BACKUPS = [backups_of]
