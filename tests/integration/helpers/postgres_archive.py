@@ -205,7 +205,7 @@ class Primary:
         self.start()
         self.run("pgbackrest", "stanza-create")
 
-    def start(self):
+    def start(self, *overrides):
         # On the command line, they override the settings of production that a test puts into the backup.
         settings = (
             "listen_addresses=",
@@ -218,6 +218,7 @@ class Primary:
             "max_connections=150",
             "max_prepared_transactions=5",
             "max_logical_replication_workers=0",
+            *overrides,
         )
         with (self.data / "postgresql.conf").open("a") as file:
             file.write("archive_command = 'true'\n")
@@ -229,7 +230,9 @@ class Primary:
             assert self._process.code is None, self._log.read_text()[-3000:]
             return processes.run(["pg_isready"], env=self.env, timeout=60, check=False).code == 0
 
-        eventually(is_ready, what="PostgreSQL accepts connections", timeout=120)
+        eventually(
+            is_ready, what="PostgreSQL accepts connections", timeout=600, interval=0.1, growth=1.0
+        )
 
     def start_archiving(self):
         """WAL from before this call is discarded."""
@@ -254,6 +257,10 @@ class Primary:
         self.run("touch", self.data / "standby.signal")
         self.start()
         self.sql("SELECT pg_promote()")
+
+    def shut_down(self):
+        self._process.signal(signal.SIGINT)
+        assert self._process.wait(600) == 0
 
     def close(self):
         if self._process:

@@ -17,6 +17,9 @@ from pytest_k8sha.systems.postgres.recovery.archive import (
 _SWITCH = re.compile(r"^\s*(\d+)\s+([0-9A-F]+/[0-9A-F]+)", re.MULTILINE)
 """A line of a timeline history: an earlier timeline, and the position at which it was left."""
 
+_LATE_UPLOAD = 300.0
+"""The seconds after a failover in which the former primary may still archive its last segments."""
+
 
 @dataclass
 class WalReplay:
@@ -109,7 +112,9 @@ def _gap(replay: WalReplay) -> DefectiveBackup | None:
         problem = f"the archive continues to {newest}, but lacks the timeline history {followed + 1:08X}.history"
         return DefectiveBackup(Defect.WAL_MISSING, problem)
 
-    if newest and (newest not in replay.delivered or newest[8:] > absent[8:]):
+    # What an earlier timeline has after the last failover is not part of the database.
+    is_superseded = newest[:8] + absent[8:] in replay.stored and newest[:8] < absent[:8]
+    if newest[8:] > absent[8:] and not is_superseded:
         problem = f"the archive continues to {newest}, but the recovery stops at the missing WAL segment {absent}"
         return DefectiveBackup(Defect.WAL_MISSING, problem)
 
@@ -123,16 +128,16 @@ def _gap(replay: WalReplay) -> DefectiveBackup | None:
 
 def _abandoned_timeline(replay: WalReplay) -> DefectiveBackup | None:
     """If a promoted copy has archived into the store, a recovery follows it and leaves the primary's timeline."""
-    followed = max(replay.delivered, default="")
-    if not followed:
-        return None
+    followed = timeline_of(replay.absent)
+    used = [*replay.delivered, *replay.histories]
+    last_upload = max((replay.stored[name] for name in used), default=0.0)
 
     for name in reversed(replay.segments):
-        is_left_out = name not in replay.requested and timeline_of(name) < timeline_of(followed)
-        if is_left_out and replay.stored[name] > replay.stored[followed]:
+        is_left_out = name not in replay.requested and timeline_of(name) < followed
+        if is_left_out and replay.stored[name] > last_upload + _LATE_UPLOAD:
             return DefectiveBackup(
                 Defect.TIMELINE_DIVERGED,
-                f"the recovery follows timeline {timeline_of(followed)}, "
+                f"the recovery follows timeline {followed}, "
                 f"but timeline {timeline_of(name)} was archived later, up to {name}",
             )
     return None
