@@ -149,6 +149,7 @@ def _fetch(rig: Any, outcomes: dict[str, Any], name: str) -> Any:
 DECLARED: tuple[str, ...] = (
     "RST-VEL-",
     "RST-JOB-",
+    "RST-PGR-",
     "RST-COV-",
     "FLT-DRF-",
     "FLT-FED-",
@@ -215,6 +216,7 @@ OTHERS |= {
     "stateful",
     "applications",
     "stored-dumps",
+    "postgres-recovery",
     "velero-pods",
     "snapshot-trials",
     "federation-pods",

@@ -71,7 +71,24 @@ assumed:
     is: ClusterPrimaryService
     at: https://github.com/CrunchyData/postgres-operator/blob/054ed3840fc361bde75f54e974955c2fb93ae9bd/internal/controller/postgrescluster/cluster.go
     says: Crunchy's Service for writes has no selector, and its endpoint is the cluster IP of the Service that Patroni maintains
+  barman_catalog:
+    is: [end_time_iso, cluster_size]
+    at: https://github.com/EnterpriseDB/barman/blob/081bb8d2541a0b8e6aed2fe5df0d579d4b2d679d/barman/infofile.py
+    says: the end of a base backup with its time zone, and the size of the database; Barman 3.4 lists neither
+  barman_unreadable:
+    is: unreadable_backups
+    at: https://github.com/EnterpriseDB/barman/blob/081bb8d2541a0b8e6aed2fe5df0d579d4b2d679d/barman/cloud.py
+    says: a backup whose `backup.info` cannot be read is left out of the list
+  pgbackrest_exit_codes:
+    is: ["checksum: 26", "format: 29", "file-missing: 55", "crypto: 95"]
+    at: https://github.com/pgbackrest/pgbackrest/blob/bd22b6809d308265e603ddd96f51559338fa90e2/build/error.yaml
+    says: the exit codes for a damaged or missing file
+  pgbackrest_stanza_status:
+    is: INFO_STANZA_STATUS_CODE_MISSING_STANZA_PATH
+    at: https://github.com/pgbackrest/pgbackrest/blob/bd22b6809d308265e603ddd96f51559338fa90e2/src/command/info/info.c
+    says: the status 1 of a stanza that does not exist; 2 and 3 mean that it has no backup, and 99 is any other error
 not_judged:
+- Barman stores in Azure or Google Cloud Storage, and backups that consist of volume snapshots
 - sequences, views, large objects, roles and unlogged tables in a dump
 - logical replication, and a standby cluster, in which no server accepts writes
 - values of `synchronous_commit` for other databases or roles; the test tables are in the database `postgres`

@@ -10,6 +10,7 @@ UNCOVERED_CHECKS = {
     "FLT-ALR-001": "it reads no object and no clock, only what Prometheus and Alertmanager report now",
     "FLT-MON-001": "it reads no object, and the metrics server computes the age by its own clock",
     "RST-MAN-004": "it restores a file into a new cluster, and writes cannot be replayed",
+    "RST-PGR-001": "its evidence is a real recovery from an object store during the run",
     "RST-VEL-006": "a Velero server restores into another cluster, and writes cannot be replayed",
 }
 """Read-only checks that no case runs."""
