@@ -185,12 +185,14 @@ def _people(fields: list[tuple[str, str]]) -> set[str]:
 
 
 def _hosts(fields: list[tuple[str, str]], attachments: Iterable[str]) -> set[str]:
-    """Returns the hosts of all URLs, and those of the dependency map."""
+    """Returns the hosts of all URLs, those of the dependency map, and those that store backups."""
     hosts: set[str] = set()
     for key, text in fields:
         hosts |= _url_hosts(text)
         if key in {"target", "detail"} and re.fullmatch(_MAP_HOST, text):
             hosts.add(text)
+        elif key == "store":
+            hosts.update(match[0] for match in re.finditer(_MAP_HOST, text))
 
     for text in attachments:
         hosts |= _url_hosts(text)

@@ -127,7 +127,10 @@ class DataEntry:
 
     @property
     def has_no_copy(self) -> bool:
-        return self.point.status == DataState.NO_BACKUP.code and not self.point.saved_by
+        point = self.point
+        # The claim of a backup store is lost with the cluster, and need not have a copy itself.
+        is_lost = point.status in {DataState.NO_BACKUP.code, DataState.IN_CLUSTER.code}
+        return is_lost and not point.saved_by and point.age is None
 
     @property
     def saved_by(self) -> str:

@@ -42,6 +42,8 @@ def _lines(answers: Sequence[StandbyAnswer], workloads: int | None) -> list[str]
     for answer in answers[:PAIRS]:
         lines += wrapped(answer.summary)
         if workloads is None:
+            if answer.pair.not_compared:
+                lines.append("  The report and --details say what was not compared.")
             continue
 
         not_passed = [w for w in answer.workloads if w.verdict is not Verdict.PASSED]

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.tables import aligned_table, markdown_table
 from pytest_k8sha.core.text import one_line
 from pytest_k8sha.reports.labels import plural
-from pytest_k8sha.reports.overview.priorities import ESSENTIAL, EXPLANATION, EXTRA
+from pytest_k8sha.reports.overview.priorities import ENTRY, ESSENTIAL, EXPLANATION, EXTRA
 from pytest_k8sha.reports.recovery.entry import (
     LOST_WITH_CLUSTER,
     UNKNOWN,
@@ -42,6 +42,7 @@ def section(table: RecoveryTable) -> ScreenSection:
     summary = wrapped(table.summary)
     versions = [(ESSENTIAL, summary)]
     if table.entries:
+        versions.append((ENTRY, [*summary, *_compact(table, 1)]))
         versions.append((EXPLANATION, ["", *summary, *_compact(table, FEWEST_ROWS)]))
         for count in range(FEWEST_ROWS + 1, min(MOST_ROWS, len(table.entries)) + 1):
             versions.append((EXTRA + 1, ["", *summary, *_compact(table, count)]))

@@ -9,6 +9,7 @@ import pytest
 from pytest_k8sha import reports
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.reports import html
+from pytest_k8sha.reports.evidence import sources
 from pytest_k8sha.reports.ownership import teams
 from pytest_k8sha.reports.recovery import text
 from pytest_k8sha.reports.recovery.standby import standby_answers
@@ -141,6 +142,14 @@ def test_text_from_a_cluster_cannot_become_markup(model_of):
     assert "\x1b" not in terminal + details + markdown
     assert r"\<img src=x\>\|" in markdown
     assert "<img src=x" not in page
+
+
+def test_a_pack_without_names_withholds_the_host_of_a_store(tmp_path):
+    record = write_run(tmp_path, coverage(point(store="NFS on nas.example.com")))
+
+    copy = sources.collect(record, withhold=[])
+
+    assert b"nas.example.com" not in copy.records["record.jsonl"]
 
 
 def test_a_row_with_wrong_types_is_unknown(model_of):
