@@ -60,7 +60,7 @@ class StandbyPair:
 
 
 @dataclass(frozen=True)
-class StandbyAnswer:
+class StandbyView:
     """One primary and one standby, with the worst workloads first."""
 
     pair: StandbyPair
@@ -94,7 +94,7 @@ class StandbyAnswer:
         return {**asdict(self.pair), "summary": self.summary, "workloads": workloads}
 
 
-def standby_answers(model: ReportModel) -> list[StandbyAnswer]:
+def standby_answers(model: ReportModel) -> list[StandbyView]:
     """Returns an answer for each pair of clusters, the one with the most failures first."""
     order = list(_LABELS)
     answers = []
@@ -104,10 +104,10 @@ def standby_answers(model: ReportModel) -> list[StandbyAnswer]:
         for row in result.tables.get(SUMMARY, ()):
             pair = read(StandbyPair, row)
             own = [w for w in workloads if (w.primary, w.standby) == (pair.primary, pair.standby)]
-            answers.append(StandbyAnswer(pair, own))
+            answers.append(StandbyView(pair, own))
     return sorted(answers, key=_rank)
 
 
-def _rank(answer: StandbyAnswer) -> tuple[int, int]:
+def _rank(answer: StandbyView) -> tuple[int, int]:
     failures = answer.counts[Verdict.FAILED] + answer.pair.other_failures
     return -failures, -answer.counts[Verdict.INCONCLUSIVE]

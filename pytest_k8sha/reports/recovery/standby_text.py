@@ -12,20 +12,20 @@ from pytest_k8sha.reports.recovery.text import wrapped
 from pytest_k8sha.reports.screen import ScreenSection
 
 if TYPE_CHECKING:
-    from pytest_k8sha.reports.recovery.standby import StandbyAnswer, StandbyWorkload
+    from pytest_k8sha.reports.recovery.standby import StandbyView, StandbyWorkload
 
 PAIRS = 2
 """The most pairs of clusters on the screen."""
 
 
-def section(answers: Sequence[StandbyAnswer]) -> ScreenSection:
+def section(answers: Sequence[StandbyView]) -> ScreenSection:
     """Returns the counts. If there is room, it adds what was not compared, and the workloads that did not pass."""
     versions = [(ESSENTIAL, _lines(answers, None))]
     versions += [(EXTRA, _lines(answers, count)) for count in (0, 1, 3)]
     return ScreenSection(versions)
 
 
-def details(answers: Sequence[StandbyAnswer]) -> list[str]:
+def details(answers: Sequence[StandbyView]) -> list[str]:
     """Returns every answer in full."""
     lines = []
     for answer in answers:
@@ -36,7 +36,7 @@ def details(answers: Sequence[StandbyAnswer]) -> list[str]:
     return lines
 
 
-def _lines(answers: Sequence[StandbyAnswer], workloads: int | None) -> list[str]:
+def _lines(answers: Sequence[StandbyView], workloads: int | None) -> list[str]:
     """Returns the answers with this many workloads each. With None, only their counts."""
     lines = []
     for answer in answers[:PAIRS]:
@@ -63,6 +63,6 @@ def _workload(workload: StandbyWorkload) -> list[str]:
     return wrapped(": ".join(filter(None, parts)), "  ")
 
 
-def _not_compared(answer: StandbyAnswer) -> list[str]:
+def _not_compared(answer: StandbyView) -> list[str]:
     text = answer.pair.not_compared
     return wrapped(f"Not compared: {text}", "  ") if text else []
