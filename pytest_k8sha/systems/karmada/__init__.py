@@ -32,6 +32,7 @@ SYSTEM = System(
         Lazy("Check", ".checks:CHECKS"),
         Lazy("FederationEngine", ".federation_engines:FEDERATION_ENGINES"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
+        Lazy("LintRules", ".failover_rules:LINT_RULES"),
         LintSupport(resource_fields=Lazy.part(".resource_fields:RESOURCE_FIELDS")),
     ],
 )

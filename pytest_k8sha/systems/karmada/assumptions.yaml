@@ -31,6 +31,18 @@ assumed:
     is: [minGroups, maxGroups]
     at: https://github.com/karmada-io/karmada/blob/f8fdd02df3760fd9521624f284877fa84e7be6ef/pkg/util/validation/validation.go
     says: a maximum other than 0 must not be below the minimum
+  dependencies:
+    is: GetDependenciesFromPodTemplate
+    at: https://github.com/karmada-io/karmada/blob/f8fdd02df3760fd9521624f284877fa84e7be6ef/pkg/resourceinterpreter/default/native/dependencies.go
+    says: only what a pod template refers to follows a workload, so its Service does not
+  service_health:
+    is: interpretServiceHealth
+    at: https://github.com/karmada-io/karmada/blob/f8fdd02df3760fd9521624f284877fa84e7be6ef/pkg/resourceinterpreter/default/native/healthy.go
+    says: a Service is healthy without endpoints, so no application failover moves it
+  selector_precision:
+    is: ResourceSelectorPriority
+    at: https://github.com/karmada-io/karmada/blob/f8fdd02df3760fd9521624f284877fa84e7be6ef/pkg/util/selector.go
+    says: a selector by name comes before one by labels, and that before one by kind
 not_judged:
 - the flags of the controllers, which are not on the hub; only FLT-FED-003 shows that they are set
 - the `fieldSelector` of a ClusterTaintPolicy, and its conditions other than Ready
