@@ -115,9 +115,10 @@ def drift(
     """Compare the objects of clusters with those of the first one, read-only, and list every difference by its path.
 
     Fields that the API server sets are ignored, and so is the order of lists where it has no meaning. Values are not
-    shown. Exit code 1 when something differs.
+    shown. The output says what was not compared. Exit code 1 when something differs.
     """
     from pytest_k8sha.disaster_recovery.multicluster import drift as drifts
+    from pytest_k8sha.disaster_recovery.multicluster import drift_scope
 
     compared_kinds = [drifts.kind_of(text) for text in kinds] or drifts.USUAL
     declared = [drifts.Override.parse(text) for text in overrides]
@@ -143,15 +144,25 @@ def drift(
                 name: _outside_system_namespaces(objects) for name, objects in by_cluster.items()
             }
         differences = drifts.compare(by_cluster, declared)
+        other_kinds = drift_scope.other_kinds(clusters.values(), compared_kinds, optional)
 
     counts = {name: len(objects) for name, objects in by_cluster.items()}
+    in_system_namespaces = sum(map(len, reading.objects.values())) - sum(counts.values())
+    if in_system_namespaces:
+        reading.ignored["it is in a system namespace"] = in_system_namespaces
+    left_out = drift_scope.LeftOut(other_kinds, reading.ignored, namespace, "", list(overrides))
+
     skipped = {}
     for (group, kind), reason in sorted(reading.skipped.items()):
         skipped[f"{kind}.{group}"] = reason
 
     if as_json:
         described = [difference.as_dict() for difference in differences]
-        document: dict[str, Any] = {"objects": counts, "differences": described}
+        document: dict[str, Any] = {
+            "objects": counts,
+            "differences": described,
+            "left_out": vars(left_out),
+        }
         if skipped:
             document["skipped"] = skipped
         console.dump(document)
@@ -160,6 +171,10 @@ def drift(
             console.say(str(difference))
         for kind, reason in skipped.items():
             console.say(f"{kind} was not compared: {reason}")
+        for part in left_out.parts():
+            console.say(f"Not compared: {part}")
+        if other_kinds:
+            console.say("--kind compares other kinds, and --json lists them all.")
         read = ", ".join(f"{count} in {name}" for name, count in counts.items())
         console.say(f"{len(differences)} differences; objects compared: {read}")
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import re
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
@@ -209,6 +210,8 @@ class Reading:
     problems: dict[str, K8shaError] = field(default_factory=dict)
     skipped: dict[tuple[str, str], str] = field(default_factory=dict)
     """The optional kinds that one of the clusters could not list, with the reason. They are left out for all."""
+    ignored: Counter[str] = field(default_factory=Counter)
+    """How many objects the clusters or their controllers create themselves, by the reason."""
 
 
 def kind_of(text: str) -> tuple[str, str]:
@@ -273,6 +276,7 @@ def gather(
         elif unserved:
             reading.problems[name] = answer.absent[unserved[0]]
         else:
+            reading.ignored += answer.ignored
             reading.objects[name] = [
                 o for o in answer.objects if (o.get("apiVersion"), o.get("kind")) not in left_out
             ]
@@ -288,6 +292,7 @@ class _Listing:
     objects: list[Object] = field(default_factory=list)
     absent: dict[tuple[str, str], NotEvaluated] = field(default_factory=dict)
     """The kinds that the cluster does not serve."""
+    ignored: Counter[str] = field(default_factory=Counter)
 
 
 @dataclass
@@ -314,7 +319,7 @@ class _Reader:
     def _add_required(self, cluster: Cluster, listing: _Listing) -> None:
         for version, kind in self.kinds:
             try:
-                listing.objects += self._list(cluster, version, kind)
+                listing.objects += self._list(cluster, version, kind, listing)
             except NotEvaluated as error:
                 # A group whose discovery failed may still have the kind.
                 reason = cluster.client.discovery.unavailable.get(version)
@@ -330,7 +335,7 @@ class _Reader:
                 continue
 
             try:
-                objects = self._list(cluster, kind.api_version, kind.kind)
+                objects = self._list(cluster, kind.api_version, kind.kind, listing)
             except ApiError as error:
                 self.unreadable[kind.group, kind.kind] = f"cluster {cluster.name}: {error}"
                 continue
@@ -338,9 +343,16 @@ class _Reader:
             # Clusters may prefer different versions of a kind.
             listing.objects += [{**obj, "apiVersion": f"{kind.group}/*"} for obj in objects]
 
-    def _list(self, cluster: Cluster, version: str, kind: str) -> list[Object]:
+    def _list(self, cluster: Cluster, version: str, kind: str, listing: _Listing) -> list[Object]:
         objects = cluster.resource(version, kind).list(self.namespace, labels=self.labels or None)
-        return [obj for obj in objects if not skipped(obj)]
+        kept = []
+        for obj in objects:
+            reason = skipped(obj)
+            if reason:
+                listing.ignored[reason] += 1
+            else:
+                kept.append(obj)
+        return kept
 
 
 def read(

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.disaster_recovery.multicluster import drift
+from pytest_k8sha.disaster_recovery.multicluster import drift, drift_scope
 from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.suites.failover.fleet import cause_code, readable_clusters
@@ -56,6 +56,7 @@ def check_drift(fleet_overview: Overview, federation_plan: Plan, judge: Judge) -
     - Containers, environment variables, ports, volumes and subjects are matched by key, not by
       position. Order matters for init containers, and for variables that refer to other variables.
     - Values are not shown, because they may be secrets.
+    - What a set leaves out, such as other kinds and overridden fields, is listed as not evaluated.
     """
     without_drift(judge, fleet_overview, federation_plan)
 
@@ -108,5 +109,16 @@ def _judge_set(judge: Judge, fleet_state: Overview, set_plan: SetPlan) -> list[d
         if not by_object:
             observation = f"{len(objects)} objects" + (f", as in {first}" if name != first else "")
             judge.passed(f"{object_set} in {name}", observation)
+
+    left_out = drift_scope.LeftOut(
+        kinds=drift_scope.other_kinds((reachable[name] for name in read.objects), set_plan.wanted),
+        objects=read.ignored,
+        namespace=set_plan.namespace,
+        labels=set_plan.labels,
+        overrides=[str(override) for override in set_plan.meant if override.values is None],
+    )
+    parts = "; ".join(left_out.parts())
+    if parts:
+        judge.not_applicable(ObjectRef.for_name(f"outside {object_set}"), f"not compared: {parts}")
 
     return [{"set": set_plan.name, **difference.as_dict()} for difference in differences]

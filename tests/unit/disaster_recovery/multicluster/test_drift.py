@@ -186,7 +186,7 @@ def test_only_the_systems_own_namespaces_are_left_out() -> None:
         found = [{**one, "spec": {"replicas": replicas}} for one in found]
         uid = {"metadata": {"uid": name}}
         client, listed = (
-            SimpleNamespace(get=lambda _: uid),
+            SimpleNamespace(get=lambda _: uid, discovery=SimpleNamespace(preferred=[])),
             SimpleNamespace(list=lambda *_, **__: found),
         )
         return SimpleNamespace(client=client, resource=lambda *_: listed)
