@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -12,6 +11,8 @@ from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.core.text import listed
 
 if TYPE_CHECKING:
+    from collections import Counter
+
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.discovery import Kind
 
