@@ -368,6 +368,8 @@ class DatabaseSystem:
     """How the built-in PostgreSQL support recognizes the pods of an operator."""
     switchover_kinds: Sequence[tuple[str, str]] | Lazy = ()
     """The custom resources, as (API group, kind), whose operator releases a pod only after a switchover."""
+    replica_readers: Sequence[Any] | Lazy = ()
+    """How the built-in systems find the databases that replicate from another cluster."""
 
 
 @dataclass(kw_only=True, eq=False)

@@ -93,7 +93,7 @@ def test_a_fleet_of_one_fails_over_nowhere(inner: Inner) -> None:
     ]
     inner.run("--k8sha-cluster=east=local", *files)
     verdicts = {check: (one["verdict"], one["reason"]) for check, one in inner.results().items()}
-    assert len(verdicts) == 20
+    assert len(verdicts) == 21
     reason = "needs 2 clusters, and the run has 1; remedy: repeat --cluster, or add clusters to the fleet file"
     assert set(verdicts.values()) == {("not evaluated", reason)}
     assert inner.lines("cluster") == []

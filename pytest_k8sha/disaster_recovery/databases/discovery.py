@@ -207,7 +207,7 @@ def _examine(
             processes = listings[key]
             # If the processes cannot be listed, the image decides.
             is_server = (
-                processes & engine.programs if processes else _has_server_image(engine, container)
+                processes & engine.programs if processes else has_server_image(engine, container)
             )
             if is_server or (entry and entry.container):
                 status = _status(engine, server)
@@ -236,7 +236,7 @@ def _candidates(engine: Engine, pod: Object, entry: NamedDatabase | None) -> lis
         )
         candidates = [c for c in containers if _is_candidate(engine, c, has_claim=has_claim)]
 
-    return sorted(candidates, key=lambda container: not _has_server_image(engine, container))
+    return sorted(candidates, key=lambda container: not has_server_image(engine, container))
 
 
 def _is_candidate(engine: Engine, container: Object, *, has_claim: bool) -> bool:
@@ -254,7 +254,7 @@ def _is_candidate(engine: Engine, container: Object, *, has_claim: bool) -> bool
     return engine.port in ports or bool(re.search(engine.keywords, " ".join(texts), re.IGNORECASE))
 
 
-def _has_server_image(engine: Engine, container: Object) -> bool:
+def has_server_image(engine: Engine, container: Object) -> bool:
     return bool(re.fullmatch(engine.images, program_of(container)))
 
 

@@ -52,7 +52,10 @@ def other_kinds(
     optional: Collection[tuple[str, str]] = (),
 ) -> list[str]:
     """Returns the served kinds besides those that were passed to `drift.gather`, as APIVERSION/KIND."""
-    covered = {(group_of(version), kind) for version, kind in kinds} | {*optional, *NEVER}
+    covered = {(group_of({"apiVersion": version}), kind) for version, kind in kinds} | {
+        *optional,
+        *NEVER,
+    }
     others: dict[tuple[str, str], Kind] = {}
     for cluster in clusters:
         for kind in cluster.client.discovery.preferred:

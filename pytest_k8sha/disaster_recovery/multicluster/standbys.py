@@ -7,7 +7,7 @@ replicas. A staging cluster can look like that too, so `pair` looks for what tel
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -196,18 +196,21 @@ def _scaler(inventory: Inventory, workload: Workload) -> str:
 
 
 def _test_environments(cluster: str, inventory: Inventory, workload: Workload) -> set[str]:
-    """Returns words such as ``staging`` from the name of the cluster, and the hosts and labels of a workload."""
+    labels = {**labels_of(workload.obj), **workload.labels}
+    return environments(cluster, inventory, workload.namespace, labels)
+
+
+def environments(
+    cluster: str, inventory: Inventory, namespace: str, own_labels: Mapping[str, str]
+) -> set[str]:
+    """Returns words such as ``staging`` from the name of the cluster, and the hosts and labels of an application."""
     namespaces = inventory.indexes.objects_by_name("", "Namespace", "") or {}
-    labels = {
-        **labels_of(namespaces.get(workload.namespace, {})),
-        **labels_of(workload.obj),
-        **workload.labels,
-    }
+    labels = {**labels_of(namespaces.get(namespace, {})), **own_labels}
 
     texts = [cluster]
     texts += [text for key, text in labels.items() if key.split("/")[-1] in _ENVIRONMENT_LABELS]
     # A top-level domain such as .dev says nothing.
-    texts += [host.rpartition(".")[0] for host in _hosts(inventory, workload.namespace)]
+    texts += [host.rpartition(".")[0] for host in _hosts(inventory, namespace)]
     return set(_TEST_ENVIRONMENT.findall(" ".join(texts).lower()))
 
 

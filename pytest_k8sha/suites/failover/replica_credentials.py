@@ -34,7 +34,12 @@ if TYPE_CHECKING:
     ],
     reads=[*permissions.WORKLOADS, "configmaps"],
 )
-def check_credentials(fleet_overview: Overview, declared_primaries: Mapping[str, str], namespaces: list[str], judge: Judge) -> None:
+def check_credentials(
+    fleet_overview: Overview,
+    declared_primaries: Mapping[str, str],
+    namespaces: list[str],
+    judge: Judge,
+) -> None:
     """The check gets only the Secrets of a replica, its source and their clients, and shows no value or
     digest. It names each Secret that the login may not get; the role for the failover suite alone
     may get none. It does not log in to the database.

@@ -6,6 +6,7 @@ SYSTEM = System(
     "CloudNativePG",
     __name__,
     reads=[
+        ReadRule("postgresql.cnpg.io", ["clusters"], ["failover"]),
         ReadRule(
             "postgresql.cnpg.io",
             ["backups", "clusters", "scheduledbackups"],
@@ -15,6 +16,7 @@ SYSTEM = System(
     ],
     provides=[
         DatabaseSystem(
+            replica_readers=Lazy.part(".replicas:REPLICA_READERS"),
             families=Lazy.part(".postgres_families:POSTGRES_FAMILIES"),
             switchover_kinds=[("postgresql.cnpg.io", "Cluster")],
         ),

@@ -59,6 +59,14 @@ assumed:
     is: ServerRecoveryWindow
     at: https://github.com/cloudnative-pg/plugin-barman-cloud/blob/9967e2caabf20362a5ac5812fc320b25e1f43a2d/internal/cnpgi/instance/recovery_window.go
     says: the first and last base backup in the catalog of each server name; both are absent if it has none
+  replica_cluster:
+    is: IsReplica
+    at: https://github.com/cloudnative-pg/cloudnative-pg/blob/a95a534dbe0854495b863bbc1b7651f74d310916/api/v1/cluster_funcs.go
+    says: "`replica.enabled` decides; without it, a Cluster is a replica unless `replica.primary` names it"
+  promoted_passwords:
+    is: About PostgreSQL Roles
+    at: https://github.com/cloudnative-pg/cloudnative-pg/blob/a95a534dbe0854495b863bbc1b7651f74d310916/docs/src/replica_cluster.md
+    says: a promotion sets the passwords of the application user, the superuser and managed roles from the replica's Secrets
 not_judged:
 - the content of the object store
 - a replica cluster, in which no server accepts writes

@@ -5,7 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.disaster_recovery.multicluster.replicas.model import DeclaredDatabase, PasswordRef, ReplicaReader
+from pytest_k8sha.disaster_recovery.multicluster.replicas.model import (
+    DeclaredDatabase,
+    PasswordRef,
+    ReplicaReader,
+)
 from pytest_k8sha.extension import name_of, value_at
 
 if TYPE_CHECKING:
@@ -13,8 +17,14 @@ if TYPE_CHECKING:
     from pytest_k8sha.extension import Object
 
 _NAME = "CloudNativePG"
-_SOURCE_FIELDS = ("connectionParameters.host", "barmanObjectStore.serverName", "plugin.parameters.serverName")
-_CONSEQUENCE = "logins with it fail now, and those with the primary's password may fail after a promotion"
+_SOURCE_FIELDS = (
+    "connectionParameters.host",
+    "barmanObjectStore.serverName",
+    "plugin.parameters.serverName",
+)
+_CONSEQUENCE = (
+    "logins with it fail now, and those with the primary's password may fail after a promotion"
+)
 
 
 def is_replica(database: Object) -> bool:

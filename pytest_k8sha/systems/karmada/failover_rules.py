@@ -78,7 +78,7 @@ def _title(obj: Object) -> str:
 def _selected(policy: Object, scope: Scope) -> Iterator[Object]:
     """Yields the objects that a policy propagates. One without a spec stands for those that are not in the input."""
     for selector in value_at(policy, "spec.resourceSelectors") or ():
-        of_kind = scope.objects(group_of(selector["apiVersion"]), selector["kind"])
+        of_kind = scope.objects(group_of(selector), selector["kind"])
         matching = [obj for obj in of_kind if _precision(policy, selector, obj)]
         if not matching:
             metadata = {

@@ -6,7 +6,10 @@ SYSTEM = System(
     "MySQL",
     __name__,
     provides=[
-        DatabaseSystem(engines=Lazy.part(".database_engines:DATABASE_ENGINES")),
+        DatabaseSystem(
+            replica_readers=Lazy.part(".replicas:REPLICA_READERS"),
+            engines=Lazy.part(".database_engines:DATABASE_ENGINES"),
+        ),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
     ],
 )

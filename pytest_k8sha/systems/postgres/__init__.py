@@ -7,6 +7,7 @@ SYSTEM = System(
     __name__,
     provides=[
         DatabaseSystem(
+            replica_readers=Lazy.part(".replicas:REPLICA_READERS"),
             operators=Lazy.part(".database:DATABASE_OPERATORS"),
             engines=Lazy.part(".database:ENGINE"),
             remedies=Lazy.part(".failover_remedies:FAILOVER_REMEDIES"),

@@ -87,6 +87,10 @@ assumed:
     is: INFO_STANZA_STATUS_CODE_MISSING_STANZA_PATH
     at: https://github.com/pgbackrest/pgbackrest/blob/bd22b6809d308265e603ddd96f51559338fa90e2/src/command/info/info.c
     says: the status 1 of a stanza that does not exist; 2 and 3 mean that it has no backup, and 99 is any other error
+  chart_standby:
+    is: [POSTGRES_REPLICATION_MODE, POSTGRES_MASTER_HOST, POSTGRES_REPLICATION_PASSWORD_FILE]
+    at: https://github.com/bitnami/charts/blob/0068ed9dbe19b910c2941fcd313fdcc257e59f26/bitnami/postgresql/templates/primary/statefulset.yaml
+    says: how Bitnami's chart makes a server the standby of another, and passes its passwords
 not_judged:
 - Barman stores in Azure or Google Cloud Storage, and backups that consist of volume snapshots
 - sequences, views, large objects, roles and unlogged tables in a dump

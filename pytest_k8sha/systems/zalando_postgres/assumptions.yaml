@@ -30,8 +30,16 @@ assumed:
     is: synchronous_mode
     at: pkg/cluster/sync.go
     says: the operator sets it to the value in `spec.patroni`, also after `patronictl edit-config`
+  standby:
+    is: standby_host
+    at: https://github.com/zalando/postgres-operator/blob/a7aaad0a0b9517bb46077f2925eb80ae8ebe1a0c/docs/user.md
+    says: a standby cluster needs the passwords of its source, unless it is one instance that only replays an archive
+  password_variables:
+    is: [PGPASSWORD_STANDBY, PGPASSWORD_SUPERUSER]
+    at: https://github.com/zalando/postgres-operator/blob/a7aaad0a0b9517bb46077f2925eb80ae8ebe1a0c/pkg/cluster/k8sres.go
+    says: refer to the Secrets of the replication user and the superuser
 not_judged:
 - the status of the object postgresql, and operators with labels of their own
-- backups with WAL-G, clones and standby clusters
+- backups with WAL-G, clones, and the replication of standby clusters
 - the Spilo image was not run; the tests use its scripts with Debian's PostgreSQL and Patroni
 - with the operator's defaults, AVL-DBS-011 fails; the trials passed after the remedies were applied

@@ -8,7 +8,11 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
-from pytest_k8sha.disaster_recovery.multicluster.replicas.model import DeclaredDatabase, PasswordRef, ReplicaReader
+from pytest_k8sha.disaster_recovery.multicluster.replicas.model import (
+    DeclaredDatabase,
+    PasswordRef,
+    ReplicaReader,
+)
 from pytest_k8sha.disaster_recovery.multicluster.replicas.servers import password_refs
 from pytest_k8sha.extension import name_of
 

@@ -226,6 +226,7 @@ SETUPS = [
         {
             "fleet": _fleet,
             "fleet_overview": look,
+            "declared_primaries": lambda: {"west": "east"},
             "federation_plan": lambda lab, case: lab.environment.plan(case),
             "_k8sha": lambda lab: SimpleNamespace(failover_plan=lab.environment.failover_plan),
         },

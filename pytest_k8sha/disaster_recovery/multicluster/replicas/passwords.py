@@ -1,4 +1,4 @@
-"""Compares the passwords of a replica and its clients with those of its source. No value or digest leaves this module."""
+"""Compares the passwords of a replica and its clients with those of its source. No finding has a value."""
 
 from __future__ import annotations
 
@@ -12,18 +12,19 @@ from urllib.parse import unquote_to_bytes
 
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, RequestError
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.disaster_recovery.multicluster.replicas.model import PasswordRef
 from pytest_k8sha.disaster_recovery.multicluster.replicas.servers import password_refs
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.disaster_recovery.multicluster.replicas.model import DeclaredDatabase
+    from pytest_k8sha.disaster_recovery.multicluster.replicas.model import (
+        DeclaredDatabase,
+        PasswordRef,
+    )
 
 _CLIENT_VARIABLE = re.compile(
     r"(\w+_)?(DB|DATABASE|DATASOURCE|PG|POSTGRES|POSTGRESQL|MYSQL|MARIADB)_*(PASS(WORD)?|PWD|URL|URI|DSN)"
@@ -99,7 +100,9 @@ class PasswordComparison:
         refs = self._in_use(self.replica, replicated, account)
         originals = self._in_use(self.source, self.source.passwords, account)
         if bool(refs) != bool(originals):
-            raise NotEvaluated(f"its Secret was found only for {self.replica if refs else self.source}")
+            raise NotEvaluated(
+                f"its Secret was found only for {self.replica if refs else self.source}"
+            )
 
         for ref in refs:
             yield from self._of_password(ref, originals[0])
@@ -139,7 +142,9 @@ class PasswordComparison:
             seen = f"has none of the passwords of {self.source}, with which {client} logs in there"
             yield self._failed(subject, "different-login", ref, original, seen)
 
-    def _in_use(self, database: DeclaredDatabase, refs: Sequence[PasswordRef], account: str) -> list[PasswordRef]:
+    def _in_use(
+        self, database: DeclaredDatabase, refs: Sequence[PasswordRef], account: str
+    ) -> list[PasswordRef]:
         """Returns the required passwords of an account, or else the first optional one that exists."""
         own = [ref for ref in refs if ref.account == account]
         required = {(ref.secret, ref.key): ref for ref in own if not ref.is_optional}

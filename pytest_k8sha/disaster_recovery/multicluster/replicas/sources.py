@@ -41,10 +41,13 @@ def evidence(replica: DeclaredDatabase, candidate: DeclaredDatabase) -> SourceEv
     return SourceEvidence(
         has_same_id=has_same_system or mentions(candidate.obj["metadata"].get("uid", "")),
         is_named=is_named,
-        has_same_namespace=candidate.namespace == replica.namespace or mentions(candidate.namespace),
+        has_same_namespace=candidate.namespace == replica.namespace
+        or mentions(candidate.namespace),
         is_named_in_own_cluster=is_named and candidate.cluster == replica.cluster,
         has_same_name=candidate.name == replica.name,
-        is_cluster_named=is_named and mentions(candidate.cluster) and candidate.cluster != candidate.namespace,
+        is_cluster_named=is_named
+        and mentions(candidate.cluster)
+        and candidate.cluster != candidate.namespace,
     )
 
 

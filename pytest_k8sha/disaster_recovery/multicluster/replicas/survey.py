@@ -15,7 +15,10 @@ from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObject
 from pytest_k8sha.disaster_recovery.multicluster import standbys
 from pytest_k8sha.disaster_recovery.multicluster.replicas import sources
 from pytest_k8sha.disaster_recovery.multicluster.replicas.model import REPLICA_READERS
-from pytest_k8sha.disaster_recovery.multicluster.replicas.passwords import PasswordComparison, SecretValues
+from pytest_k8sha.disaster_recovery.multicluster.replicas.passwords import (
+    PasswordComparison,
+    SecretValues,
+)
 from pytest_k8sha.rules.workloads import inventory
 from pytest_k8sha.rules.workloads.namespaces import is_judged
 
@@ -28,7 +31,10 @@ class ReplicaSurvey:
     """``primaries`` has the primary of each declared standby. Without ``namespaces``, all are judged."""
 
     def __init__(
-        self, clusters: Mapping[str, Cluster], primaries: Mapping[str, str], namespaces: Collection[str] = ()
+        self,
+        clusters: Mapping[str, Cluster],
+        primaries: Mapping[str, str],
+        namespaces: Collection[str] = (),
     ) -> None:
         self._clusters = clusters
         self._primaries = primaries
@@ -78,7 +84,9 @@ class ReplicaSurvey:
         if not candidates:
             reason = "its source was not found in a cluster of the same environment; add that, or use --standby"
         elif len(candidates) > 1:
-            reason = f"its source may be any of {listed(candidates)}; name its cluster with --standby"
+            reason = (
+                f"its source may be any of {listed(candidates)}; name its cluster with --standby"
+            )
         elif candidates[0].cluster == replica.cluster:
             reason = "its source seems to be in its own cluster"
         else:
@@ -107,7 +115,9 @@ class ReplicaSurvey:
         place = (database.namespace, database.name)
         return any((pair.standby.namespace, pair.standby.name) == place for pair in pairs)
 
-    def _compare(self, replica: DeclaredDatabase, source: DeclaredDatabase, doubt: str) -> Iterator[Finding]:
+    def _compare(
+        self, replica: DeclaredDatabase, source: DeclaredDatabase, doubt: str
+    ) -> Iterator[Finding]:
         comparison = PasswordComparison(self._secrets, replica, source, doubt)
         findings = list(comparison.of_accounts())
         if replica.is_replica and not findings:
@@ -132,10 +142,14 @@ class ReplicaSurvey:
         labels = labels_of(database.obj)
         return standbys.environments(database.cluster, workloads, database.namespace, labels)
 
-    def _pair(self, primary: str, standby: str, *, is_declared: bool) -> list[standbys.WorkloadPair]:
+    def _pair(
+        self, primary: str, standby: str, *, is_declared: bool
+    ) -> list[standbys.WorkloadPair]:
         of_primary = inventory.read(self._clusters[primary])
         of_standby = inventory.read(self._clusters[standby])
-        return standbys.pair(primary, of_primary, standby, of_standby, is_declared=is_declared).pairs
+        return standbys.pair(
+            primary, of_primary, standby, of_standby, is_declared=is_declared
+        ).pairs
 
 
 def _is_workload(database: DeclaredDatabase) -> bool:

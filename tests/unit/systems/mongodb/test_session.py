@@ -142,7 +142,7 @@ def test_a_stateful_set_with_the_official_image_and_a_sidecar_is_a_candidate():
         server,
         sidecar,
     ]
-    assert [discovery._has_server_image(engine, container) for container in (server, sidecar)] == [
+    assert [discovery.has_server_image(engine, container) for container in (server, sidecar)] == [
         True,
         False,
     ]

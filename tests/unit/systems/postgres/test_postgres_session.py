@@ -186,4 +186,4 @@ def test_a_statefulset_without_operator_labels_is_examined(image: str, is_server
     container = {"name": "main", "image": image}
     pod = {"spec": {"containers": [{"name": "proxy", "image": "nginx"}, container]}}
     assert discovery._candidates(ENGINE, pod, None) == [container]
-    assert discovery._has_server_image(ENGINE, container) == is_server
+    assert discovery.has_server_image(ENGINE, container) == is_server

@@ -225,7 +225,7 @@ def test_server_images_are_recognized(image, engines):
         discovery._is_candidate(engine, container, has_claim=False) for engine in DATABASE_ENGINES
     )
     assert [
-        engine.name for engine in DATABASE_ENGINES if discovery._has_server_image(engine, container)
+        engine.name for engine in DATABASE_ENGINES if discovery.has_server_image(engine, container)
     ] == engines
 
 
