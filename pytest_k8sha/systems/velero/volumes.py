@@ -37,7 +37,7 @@ PLACE = "/k8sha/volume"
     severity="critical",
     impact="observe",
     why="A claim whose data are not in the backup is still restored: bound, mounted and empty.",
-    remedy="Back up the volume with snapshots or with File System Backup.",
+    remedy="Copy the volume to a store outside the cluster, with File System Backup or the data mover.",
     controls=BACKUP,
     causes=[Cause("velero-backup-incomplete")],
 )
@@ -65,7 +65,7 @@ def judge_volume_data(judge: Judge, stored: Stored, plan: VeleroPlan) -> None:
             )
             continue
 
-        remedy = "back it up with snapshots or with File System Backup (defaultVolumesToFsBackup)"
+        remedy = "copy it to a store outside the cluster, with defaultVolumesToFsBackup or snapshotMoveData"
         _report(judge, key, *_best_result(_entries(stored, key)), remedy, "volume-data-not-saved")
 
 
