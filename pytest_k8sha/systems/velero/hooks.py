@@ -138,9 +138,14 @@ def _judge_counts(
 
 
 def judge_restore_hooks(
-    judge: Judge, cluster: Cluster, pods: Iterable[Mapping[str, Any]], status: Mapping[str, Any]
+    judge: Judge,
+    cluster: Cluster,
+    pods: Iterable[Mapping[str, Any]],
+    status: Mapping[str, Any],
+    doubt: str = "",
 ) -> None:
-    """Checks in the status of the restore that no hook declared by the restored ``pods`` failed."""
+    """Checks in the status of the restore that no hook declared by the restored ``pods`` failed. ``doubt`` says why a
+    failure may be due to the test itself."""
     attempted, failed = _counts(status.get("hookStatus"))
     # Velero does not restore terminated pods.
     due = [
@@ -158,6 +163,8 @@ def judge_restore_hooks(
             f"{len(due)} pods declare a command, such as {due[0]}, and Velero attempted {attempted}"
         )
         judge.inconclusive(ObjectRef.for_name(subject), reason)
+    elif failed and doubt:
+        judge.inconclusive(ObjectRef.for_name(subject), f"{failed} of {attempted} failed; {doubt}")
     else:
         tally = f"{failed} of {attempted} failed"
         remedy = "correct the command"

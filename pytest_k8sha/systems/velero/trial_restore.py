@@ -68,6 +68,7 @@ _TIMES = ("startTimestamp", "completionTimestamp")
 """The status fields that together identify a backup."""
 _SYNC_TIMEOUT = 150.0
 """Seconds for Velero to sync a backup from the store. By default it syncs every minute."""
+_ISOLATION_DOUBT = f"{POSSIBLE_CAUSE}; `allow` under `velero` in the restore plan adds rules to it"
 
 
 @check(
@@ -123,7 +124,8 @@ def check_restore(
     - On clusters that run pods, each volume is compared with its source, file by file. A file that
       has not changed since the backup started must have the same content, mode, owner and
       modification time. The restored application may rewrite fewer than half of these files, and
-      must leave none empty. Otherwise the check is inconclusive. Restore hooks must not fail.
+      must leave none empty. Otherwise the check is inconclusive. Restore hooks must not fail. Under
+      isolation, a failed hook is inconclusive, since it may need a blocked connection.
     """
     in_time(judge, restores(judge, cluster, velero_backup, velero_plan), restore_plan.objectives)
 
@@ -222,7 +224,8 @@ def restores(
         for key, obj in restorable.objects.items()
         if key.kind == "Pod" and key.namespace in plan.namespaces
     ]
-    hooks.judge_restore_hooks(judge, cluster, pods, velero_status)
+    doubt = _ISOLATION_DOUBT if plan.isolated else ""
+    hooks.judge_restore_hooks(judge, cluster, pods, velero_status, doubt)
     _report_comparison(judge, expected_objects, live, unlisted, velero_status)
     judge.add(outcome)
 
@@ -263,8 +266,7 @@ def _with_possible_cause(finding: Finding) -> Finding:
     if finding.object.kind in {"PersistentVolumeClaim", "Service"}:
         return finding
 
-    remedy = "`allow` under `velero` in the restore plan adds rules to it"
-    return replace(finding, seen=f"{finding.seen}; {POSSIBLE_CAUSE}; {remedy}")
+    return replace(finding, seen=f"{finding.seen}; {_ISOLATION_DOUBT}")
 
 
 def _claim_results(

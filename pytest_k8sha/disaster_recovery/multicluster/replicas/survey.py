@@ -20,7 +20,7 @@ from pytest_k8sha.disaster_recovery.multicluster.replicas.passwords import (
     SecretValues,
 )
 from pytest_k8sha.rules.workloads import inventory
-from pytest_k8sha.rules.workloads.namespaces import is_judged
+from pytest_k8sha.rules.workloads.inventory import is_judged
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

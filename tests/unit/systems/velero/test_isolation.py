@@ -271,3 +271,15 @@ def test_a_claim_is_restored_if_its_files_and_pods_are(
 
     assert [row["verdict"] for row in rows] == recorded
     assert all((row["namespace"], row["name"]) == ("shop", "mysql-0") for row in rows)
+
+
+@pytest.mark.parametrize(
+    ("isolated", "verdict"), [(True, Verdict.INCONCLUSIVE), (False, Verdict.FAILED)]
+)
+def test_a_hook_may_fail_because_of_the_isolation(prod, monkeypatch, isolated, verdict):
+    status = {**TIMES, "hookStatus": {"hooksAttempted": 1, "hooksFailed": 1}}
+    monkeypatch.setattr(trial_restore, "_restored", lambda *_: nullcontext(status))
+
+    verdicts = {each.subject: each.verdict for each in restore(prod, isolated=isolated).findings}
+
+    assert verdicts["hooks of the restore"] is verdict
