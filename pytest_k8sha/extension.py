@@ -72,6 +72,7 @@ if TYPE_CHECKING:
         RestorableDatabase as RestorableDatabase,
     )
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan, Plan, RestorePlanSection
+    from pytest_k8sha.disaster_recovery.backup.rebuild.support import RebuildSupport
     from pytest_k8sha.disaster_recovery.databases.engine import Endpoint as Endpoint
     from pytest_k8sha.disaster_recovery.databases.engine import Engine as Engine
     from pytest_k8sha.disaster_recovery.databases.engine import Replication as Replication
@@ -349,6 +350,8 @@ class AddOn:
         Sequence[Callable[[Mapping[str, Object], Collection[str]], Iterable[str]]] | Lazy
     ) = ()
     """Given the ServiceImports by ``NAMESPACE/NAME`` and the Services, returns those that only the system uses."""
+    rebuild_support: Sequence[RebuildSupport] | Lazy = ()
+    """What it would recreate after the loss of the cluster, what it needs for that, and the pods of its recoveries."""
 
 
 @dataclass(kw_only=True, eq=False)

@@ -195,6 +195,7 @@ OTHERS = {
     "health",  # tests/integration/state/test_unhealthy_objects.py
     "monitoring",  # tests/integration/monitoring/test_monitoring.py
     "load",  # tests/integration/state/test_load.py
+    "rebuild",  # tests/integration/restore/test_rebuild.py
     "recovery",  # tests/integration/state/test_recovery.py
     "usage",  # tests/integration/state/test_usage.py
     "network",

@@ -5,10 +5,13 @@ from pytest_k8sha.extension import AddOn, Lazy, LintSupport, ReadRule, Singleton
 SYSTEM = System(
     "Argo CD ApplicationSet",
     __name__,
-    reads=[ReadRule("argoproj.io", ["applications", "applicationsets"], ["failover"])],
+    reads=[ReadRule("argoproj.io", ["applications", "applicationsets"], ["failover", "restore"])],
     provides=[
         # Argo CD gives it an in-memory database.
-        AddOn(singleton_programs=[SingletonProgram("dex", "rundex")]),
+        AddOn(
+            singleton_programs=[SingletonProgram("dex", "rundex")],
+            rebuild_support=Lazy.part(".rebuild:REBUILD_SUPPORT"),
+        ),
         Lazy("Check", ".checks:CHECKS"),
         Lazy("FederationEngine", ".federation_engines:FEDERATION_ENGINES"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),

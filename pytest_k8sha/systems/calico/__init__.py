@@ -9,8 +9,8 @@ SYSTEM = System(
     "Calico",
     __name__,
     reads=[
-        ReadRule("crd.projectcalico.org", POLICIES, ["availability", "tenancy"]),
-        ReadRule("projectcalico.org", POLICIES, ["availability", "tenancy"]),
+        ReadRule("crd.projectcalico.org", POLICIES, ["availability", "restore", "tenancy"]),
+        ReadRule("projectcalico.org", POLICIES, ["availability", "restore", "tenancy"]),
         *(
             ReadRule(group, SETTINGS, ["availability"])
             for group in ("crd.projectcalico.org", "projectcalico.org")

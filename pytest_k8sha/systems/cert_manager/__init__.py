@@ -1,6 +1,7 @@
 """Support for cert-manager."""
 
 from pytest_k8sha.extension import (
+    AddOn,
     IngressSystem,
     Lazy,
     LintSupport,
@@ -12,9 +13,10 @@ from pytest_k8sha.extension import (
 SYSTEM = System(
     "cert-manager",
     __name__,
-    reads=[ReadRule("cert-manager.io", ["certificates"], ["availability"])],
+    reads=[ReadRule("cert-manager.io", ["certificates"], ["availability", "restore"])],
     namespaces=["cert-manager"],
     provides=[
+        AddOn(rebuild_support=Lazy.part(".rebuild:REBUILD_SUPPORT")),
         IngressSystem(certificate_issuers=Lazy.part(".certificate_issuers:CERTIFICATE_ISSUERS")),
         LintSupport(passive_resources=[PassiveResources(api_groups=("cert-manager.io",))]),
     ],

@@ -17,7 +17,7 @@ SYSTEM = System(
         ReadRule(
             "cilium.io",
             ["ciliumclusterwidenetworkpolicies", "ciliumnetworkpolicies"],
-            ["availability", "tenancy"],
+            ["availability", "restore", "tenancy"],
         ),
         ReadRule("cilium.io", ["ciliumendpoints", "ciliumnodes"], ["availability"]),
         ReadRule(

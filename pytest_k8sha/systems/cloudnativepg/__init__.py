@@ -1,6 +1,6 @@
 """Support for CloudNativePG."""
 
-from pytest_k8sha.extension import DatabaseSystem, Lazy, ReadRule, StorageSystem, System
+from pytest_k8sha.extension import AddOn, DatabaseSystem, Lazy, ReadRule, StorageSystem, System
 
 SYSTEM = System(
     "CloudNativePG",
@@ -15,6 +15,7 @@ SYSTEM = System(
         ReadRule("barmancloud.cnpg.io", ["objectstores"], ["restore"]),
     ],
     provides=[
+        AddOn(rebuild_support=Lazy.part(".rebuild:REBUILD_SUPPORT")),
         DatabaseSystem(
             replica_readers=Lazy.part(".replicas:REPLICA_READERS"),
             families=Lazy.part(".postgres_families:POSTGRES_FAMILIES"),

@@ -13,6 +13,7 @@ from pytest_k8sha.extension import name_of, value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
+    from pytest_k8sha.disaster_recovery.backup.rebuild.support import RecoveryInput
     from pytest_k8sha.extension import Object
 
 PLUGIN = "barman-cloud.cloudnative-pg.io"
@@ -78,7 +79,7 @@ class Archive:
         return stores_of(objects).at_address(endpoint or path, self.namespace)
 
 
-def archive_of(objects: ClusterObjects, database: Object) -> Archive | None:
+def archive_of(objects: ClusterObjects | RecoveryInput, database: Object) -> Archive | None:
     """Returns the archive to which a Cluster writes. Raises `K8shaError` if its ObjectStore cannot be read."""
     in_tree = value_at(database, "spec.backup.barmanObjectStore")
     plugins = database["spec"].get("plugins") or []
@@ -87,7 +88,7 @@ def archive_of(objects: ClusterObjects, database: Object) -> Archive | None:
     )
 
 
-def recovered_archive(objects: ClusterObjects, database: Object) -> Archive | None:
+def recovered_archive(objects: ClusterObjects | RecoveryInput, database: Object) -> Archive | None:
     """Returns the archive from which a Cluster was bootstrapped."""
     source = value_at(database, "spec.bootstrap.recovery.source")
     for external in database["spec"].get("externalClusters") or []:
@@ -111,7 +112,7 @@ def in_tree_archive(
 
 
 def _plugin_archive(
-    objects: ClusterObjects, database: Object, plugins: Sequence[Object]
+    objects: ClusterObjects | RecoveryInput, database: Object, plugins: Sequence[Object]
 ) -> Archive | None:
     enabled = (
         plugin for plugin in plugins if plugin.get("name") == PLUGIN and plugin.get("enabled", True)

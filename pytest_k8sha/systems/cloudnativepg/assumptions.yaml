@@ -7,6 +7,14 @@ read: pods by their labels, the servers by `psql` in them, and Cluster, Backup, 
 levels: [state, behaviour]
 ran: 1.30.2, which fails AVL-DBS-009
 assumed:
+  recovery_job:
+    is: full-recovery
+    at: https://github.com/cloudnative-pg/cloudnative-pg/blob/a95a534db/pkg/specs/jobs.go
+    says: the `cnpg.io/jobRole` of the pod that recovers, which has no `cnpg.io/podRole`
+  empty_archive:
+    is: cnpg.io/skipEmptyWalArchiveCheck
+    at: https://github.com/cloudnative-pg/cloudnative-pg/blob/a95a534db/docs/src/recovery.md
+    says: unless it is `enabled`, a recovery stops if the folder to archive into is not empty
   instance:
     is: "cnpg.io/podRole=instance"
     text: [= "cnpg.io", /podRole, '= "instance"']

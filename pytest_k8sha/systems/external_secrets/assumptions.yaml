@@ -3,8 +3,8 @@ source: https://external-secrets.io/latest/api/externalsecret/
 versions: []
 groups: [external-secrets.io]
 page: lint.md
-read: the store and the target of an ExternalSecret
-levels: [manifests]
+read: the store and the target of an ExternalSecret; the server of a store, and the names of its Secrets
+levels: [manifests, state]
 assumed:
   default_store:
     is: SecretStore

@@ -1,6 +1,6 @@
 """Support for K8up. Start with `backup_tools`, which combines `selection`, `history` and `backends`."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, StorageSystem, System
+from pytest_k8sha.extension import AddOn, Lazy, ReadRule, StorageSystem, System
 
 GROUP = "k8up.io"
 
@@ -9,8 +9,13 @@ SYSTEM = System(
     __name__,
     reads=[
         ReadRule(
-            GROUP, ["backups", "prebackuppods", "restores", "schedules", "snapshots"], ["restore"]
+            GROUP,
+            ["backups", "podconfigs", "prebackuppods", "restores", "schedules", "snapshots"],
+            ["restore"],
         )
     ],
-    provides=[StorageSystem(backup_tools=Lazy.part(".backup_tools:BACKUP_TOOLS"))],
+    provides=[
+        AddOn(rebuild_support=Lazy.part(".rebuild:REBUILD_SUPPORT")),
+        StorageSystem(backup_tools=Lazy.part(".backup_tools:BACKUP_TOOLS")),
+    ],
 )

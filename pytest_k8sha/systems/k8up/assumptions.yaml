@@ -6,6 +6,10 @@ page: backups.md
 read: Schedules, Backups, Snapshots, Restores and PreBackupPods, the annotations of claims and pods, and the settings of the operator
 levels: [state]
 assumed:
+  restore_pod:
+    is: k8upjob
+    at: https://github.com/k8up-io/k8up/blob/80a2ae8c/operator/job/job.go
+    says: the label of each pod; other labels, and the security context of its container, come from a PodConfig
   claims:
     is: listAndFilterPVCs
     at: operator/backupcontroller/executor.go

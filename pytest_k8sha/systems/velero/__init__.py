@@ -23,6 +23,7 @@ SYSTEM = System(
     provides=[
         AddOn(
             namespaces=["velero"],
+            rebuild_support=Lazy.part(".rebuild.backups:REBUILD_SUPPORT"),
             ignored_metadata=[
                 IgnoredMetadata(labels=RESTORE_LABELS),
                 IgnoredMetadata(

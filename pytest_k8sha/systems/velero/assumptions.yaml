@@ -7,6 +7,14 @@ read: backups in the object store, Schedules, storage and snapshot locations, re
 levels: [manifests, state, behaviour]
 ran: "1.18.3"
 assumed:
+  restore_helper:
+    is: restore-wait
+    at: https://github.com/vmware-tanzu/velero/blob/d30d389b5/pkg/restore/actions/pod_volume_restore_action.go
+    says: has no security context by default before 1.15.1; since 1.16, its image is that of the Deployment `velero`
+  restore_mover:
+    is: generic-restore-exposer
+    at: https://github.com/vmware-tanzu/velero/blob/d30d389b5/pkg/exposer/generic_restore.go
+    says: the `velero.io/exposer-pod-group` of the pod that downloads data, which runs as root
   volumes:
     is: [result, ReadyToUse, backupMethod]
     text: [json:"result, ReadyToUse, json:"backupMethod]

@@ -6,6 +6,10 @@ page: backups.md
 read: ReplicationSources, and the address in the Secret of a restic or rclone mover
 levels: [state]
 assumed:
+  restore_mover:
+    is: moverPodLabels
+    at: https://github.com/backube/volsync/blob/5ca54dab/internal/controller/mover/restic/mover.go
+    says: a mover has only the labels, security context and resources of its own source or destination
   source:
     is: [sourcePVC, paused]
     at: api/v1alpha1/replicationsource_types.go

@@ -182,6 +182,7 @@ def test_a_read_only_login_gets_at_least_80_verdicts(source: Source) -> None:
         for check in evaluated(copied)
         if check.startswith(("AVL-API", "AVL-CRT", "FLT", "RST"))
         and check not in {"RST-COV-001", "RST-VEL-008", "RST-VEL-009"}  # they read only objects
+        and not check.startswith("RST-CLU")
     ]
 
 

@@ -155,6 +155,15 @@ SETUPS = [
         manifests.load([tenant_crd.SYSTEM.fixtures / "handbook-crd.yaml"]),
     ),
     Setup(
+        "rebuild",
+        mutants_of("rebuild", "rebuild"),
+        [FIXTURES / "restore" / "rebuild.yaml"],
+        [
+            schemaless_crd("kustomize.toolkit.fluxcd.io", "Kustomization"),
+            schemaless_crd("postgresql.cnpg.io", "Cluster"),
+        ],
+    ),
+    Setup(
         "coverage",
         mutants_of("coverage", "coverage"),
         [velero.SYSTEM.fixtures / "coverage.yaml"],

@@ -36,13 +36,35 @@ _FIELDS = {
     "longhorn.io/BackupTarget": "spec.backupTargetURL spec.credentialSecret",
     "k8up.io/Snapshot": "spec.date spec.paths",
 }
+_MOVER = "spec.*.moverPodLabels.* spec.*.moverServiceAccount"
+_REBUILD_FIELDS = {
+    "argoproj.io/Application": "spec.source.repoURL spec.sources.repoURL spec.destination.server",
+    "external-secrets.io/ClusterSecretStore": "spec.provider.vault.server",
+    "external-secrets.io/SecretStore": "spec.provider.vault.server",
+    "helm.toolkit.fluxcd.io/HelmRelease": "spec.valuesFrom.kind spec.valuesFrom.name status.inventory.entries.id",
+    "kustomize.toolkit.fluxcd.io/Kustomization": "status.inventory.entries.id",
+    "source.toolkit.fluxcd.io/GitRepository": "spec.url",
+    "source.toolkit.fluxcd.io/HelmRepository": "spec.url",
+    "source.toolkit.fluxcd.io/OCIRepository": "spec.url",
+    "postgresql.cnpg.io/Cluster": (
+        "spec.bootstrap.recovery.source spec.backup.barmanObjectStore.s3Credentials.*.name "
+        "spec.externalClusters.barmanObjectStore.endpointURL spec.externalClusters.barmanObjectStore.serverName "
+        "spec.externalClusters.plugin.parameters.barmanObjectName spec.externalClusters.plugin.parameters.serverName"
+    ),
+    "barmancloud.cnpg.io/ObjectStore": "spec.configuration.s3Credentials.*.name",
+    "velero.io/BackupStorageLocation": "spec.credential.name",
+    "volsync.backube/ReplicationSource": _MOVER,
+    "volsync.backube/ReplicationDestination": f"{_MOVER} spec.restic.repository spec.rclone.rcloneConfig",
+}
+"""What a rebuild would read: the hosts of its sources, and the names of objects. ``*`` stands for each key."""
 # A name, host, path or time, or a schedule such as "@daily-random".
 _PLAIN = re.compile(r"@?[\w./-]{1,300}(:\d{1,5})?|\d{4}-[\dT:.+-]{14,30}Z?")
 
 
 def restore(original: Object, redacted: Object) -> Object:
     """Returns the redacted object with the original values of these fields. A URL keeps its scheme, host and port."""
-    for path in _FIELDS.get(f"{group_of(original)}/{original.get('kind')}", "").split():
+    kind = f"{group_of(original)}/{original.get('kind')}"
+    for path in (*_FIELDS.get(kind, "").split(), *_REBUILD_FIELDS.get(kind, "").split()):
         redacted = _restored(original, redacted, path.split("."))
     return redacted
 
@@ -50,6 +72,8 @@ def restore(original: Object, redacted: Object) -> Object:
 def _restored(original: Any, redacted: Any, path: Sequence[str]) -> Any:
     if isinstance(original, list):
         return [_restored(a, b, path) for a, b in zip(original, redacted, strict=True)]
+    if path and isinstance(original, dict) and path[0] == "*":
+        return {key: _restored(value, redacted[key], path[1:]) for key, value in original.items()}
     if path and isinstance(original, dict) and path[0] in original:
         key = path[0]
         return {**redacted, key: _restored(original[key], redacted[key], path[1:])}

@@ -1,0 +1,28 @@
+"""The Secrets that cert-manager would issue again in a new cluster. By default, they have no owner."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.disaster_recovery.backup.rebuild.support import (
+    Declaration,
+    GeneratedSecret,
+    RebuildSupport,
+    secret_beside,
+)
+from pytest_k8sha.extension import (
+    value_at,
+)
+
+if TYPE_CHECKING:
+    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
+
+
+def _declarations(objects: ClusterObjects) -> Iterator[Declaration]:
+    for certificate in objects.list("cert-manager.io", "Certificate"):
+        secret = secret_beside(certificate, value_at(certificate, "spec.secretName") or "")
+        yield GeneratedSecret(secret, certificate)
+
+
+REBUILD_SUPPORT = RebuildSupport(_declarations)

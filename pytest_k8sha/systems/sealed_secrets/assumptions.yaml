@@ -1,0 +1,17 @@
+system: Sealed Secrets
+source: https://github.com/bitnami-labs/sealed-secrets
+versions: []
+groups: [bitnami.com]
+page: backups.md
+read: the names of SealedSecrets, and the labels of the sealing keys
+levels: [state]
+assumed:
+  key_label:
+    is: sealedsecrets.bitnami.com/sealed-secrets-key
+    says: the label of each sealing key, a Secret in the namespace of the controller
+  renewal:
+    is: --key-renew-period
+    says: the controller adds a key every 30 days, unless this is 0
+not_judged:
+- copies of the keys outside the cluster
+- not run against the real program
