@@ -250,8 +250,9 @@ class Overview:
     def _answers(self) -> list[ScreenSection]:
         """Returns the answers of a what-if run, which take the place of the to-do list."""
         parts = [status(f"{self._headline()}.")]
+        parts.append(standby_text.summary(standby_answers(self.model)))
         parts += answer_text.parts(self.model, ENTRY, self.arguments)
-        parts += self._recovery
+        parts.append(recovery_text.section(recovery_table(self.model)))
         parts.append(ScreenSection([(EXPLANATION, [""])]))
         if self.model.open_failures:
             parts.append(

@@ -15,7 +15,12 @@ from pytest_k8sha.cli.checks.check_selection import select
 from pytest_k8sha.cli.checks.run_request import RunRequest
 from pytest_k8sha.core.errors import UsageError, write_errors
 from pytest_k8sha.core.runtime.pytest_command import k8sha_options
-from pytest_k8sha.whatif.selection import STANDBY_REHEARSAL, WhatIf
+from pytest_k8sha.whatif.selection import (
+    STANDBY_CREDENTIALS,
+    STANDBY_REHEARSAL,
+    WHOLE_CLUSTER,
+    WhatIf,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.cli.checks.run_outcome import RunOutcome
@@ -126,6 +131,8 @@ def whatif(
     has_several_clusters = fleet is not None or len(cluster) > 1
     if standby or (has_several_clusters and checks == WhatIf().checks):
         checks.append(STANDBY_REHEARSAL)
+    if has_several_clusters and WHOLE_CLUSTER in lose:
+        checks.append(STANDBY_CREDENTIALS)
 
     code, outcome = request.execute(select([], checks=checks, skip=options.split(skip)))
     if outcome:

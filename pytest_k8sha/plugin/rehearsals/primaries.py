@@ -7,9 +7,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.base import Request
-from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.model import Impact
-from pytest_k8sha.core.reason_code import MissingPrerequisite, ReasonCode
 from pytest_k8sha.suites.availability.rehearsals.rehearsed_standby import Primaries
 
 if TYPE_CHECKING:
@@ -31,8 +30,7 @@ def primaries_of(session: Session, standby: str) -> Primaries:
 
     others = [name for name in names if name != standby and name not in session.primaries]
     if not others:
-        raise MissingPrerequisite(
-            ReasonCode.NOT_REQUESTED,
+        raise NotEvaluated(
             f"{standby} is not declared as the standby of another cluster",
             remedy="if it is one, check both clusters, with --standby or the key standby_for",
         )

@@ -161,7 +161,7 @@ class Notices:
 
         if answer.is_whole_run(self.model):
             # The rehearsal of a standby runs on every cluster, and a primary is not expected to be one.
-            results = [r for r in results if r.reason_code is not ReasonCode.NOT_REQUESTED]
+            results = [r for r in results if r.check != STANDBY_REHEARSAL]
 
         selected: set[str] = set()
         for run in self.model.runs:

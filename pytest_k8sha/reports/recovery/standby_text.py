@@ -25,6 +25,11 @@ def section(answers: Sequence[StandbyView]) -> ScreenSection:
     return ScreenSection(versions)
 
 
+def summary(answers: Sequence[StandbyView]) -> ScreenSection:
+    """Returns the counts and what was not compared, for a screen that lists the findings anyway."""
+    return ScreenSection([(ESSENTIAL, _lines(answers, 0))])
+
+
 def details(answers: Sequence[StandbyView]) -> list[str]:
     """Returns every answer in full."""
     lines = []

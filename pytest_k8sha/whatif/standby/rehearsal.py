@@ -176,7 +176,5 @@ class StandbyAnswer:
 def _success(scale_up: ScaleUp) -> str:
     text = "it already has enough ready pods"
     if scale_up.new:
-        text = (
-            f"its pods are admitted and scheduled ({len(scale_up.new)} of {scale_up.size} are new)"
-        )
+        text = f"it scales from {len(scale_up.pod.pods)} to {scale_up.size} scheduled pods"
     return "; ".join([text, *sorted(scale_up.notes)])

@@ -164,7 +164,7 @@ class StandbyRoutes:
         failed = [name for namespace, name in keys if (namespace, name) in self._failed]
         if failed:
             return Finding.inconclusive(
-                route, f"it needs Service {listed(failed)}, which has a finding"
+                route, f"it needs Service {listed(failed)}, which is missing or differs"
             )
 
         broken = self._broken.get(str(ObjectRef.of(route)))

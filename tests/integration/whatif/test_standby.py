@@ -118,10 +118,10 @@ def findings_in(result, namespace):
 
 
 def test_a_complete_standby_passes(prediction):
-    verdicts = {finding.subject: finding.verdict for finding in findings_in(prediction, "good")}
+    rows = [row for row in prediction.tables["standby workloads"] if row["namespace"] == "good"]
 
-    subjects = ["Deployment good/web", "StatefulSet good/db", "Ingress good/web"]
-    assert verdicts == dict.fromkeys(subjects, Verdict.PASSED)
+    assert [row["status"] for row in rows] == ["passed", "passed"]
+    assert {finding.verdict for finding in findings_in(prediction, "good")} == {Verdict.PASSED}
 
 
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.name)
@@ -143,12 +143,13 @@ def test_the_prediction_equals_the_real_scale_up(clusters, prediction):
         broken = really_broken(west, pair, ready)
         findings = [f for f in findings_in(prediction, pair.namespace) if not f.suggestion]
         failed = {f.subject: f.code for f in findings if f.verdict is Verdict.FAILED}
-        passed = {f.subject for f in findings if f.verdict is Verdict.PASSED}
+        # A record keeps only some of the passes, so whatever has no other finding counts as one.
+        not_passed = {f.subject for f in findings if f.verdict is not Verdict.PASSED}
         print(pair.namespace, "predicted:", failed, "real:", sorted(broken))  # noqa: T201 - the figures
 
         working += not broken
-        wrong_passes += broken & passed
-        is_equal = bool(failed) if broken else len(passed) == len(findings) == 3
+        wrong_passes += broken - not_passed
+        is_equal = is_confirmed(failed, broken) if broken else not not_passed
         if not is_equal:
             different.append(pair.namespace)
 
@@ -156,6 +157,15 @@ def test_the_prediction_equals_the_real_scale_up(clusters, prediction):
     assert wrong_passes == []
     assert len(different) <= 2
     assert 5 <= working <= 25, "the pairs are not varied"
+
+
+def is_confirmed(failed, broken):
+    """Whether each predicted failure happened. Of the workloads that race for a quota or for room, one is enough."""
+    for subject, code in failed.items():
+        is_race = code in {"quota:pods", "no-room"}
+        if not is_race and subject.replace("Service", "Ingress") not in broken:
+            return False
+    return bool(failed)
 
 
 def really_broken(client, pair, ready):

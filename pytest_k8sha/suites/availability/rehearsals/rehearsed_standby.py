@@ -11,7 +11,6 @@ from pytest_k8sha.clusters.dependencies.declared import declared_map
 from pytest_k8sha.clusters.usage.reader import read_usage
 from pytest_k8sha.core.errors import EnvironmentFailure, Inconclusive, NotEvaluated, RequestError
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.core.reason_code import MissingPrerequisite, ReasonCode
 from pytest_k8sha.disaster_recovery.multicluster import standbys
 from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.catalogue import Cause, check
@@ -147,9 +146,8 @@ def judge_standby(
     elif primaries.is_declared:
         raise NotEvaluated(f"{primaries.names[0]} has no workload that could be compared")
     else:
-        raise MissingPrerequisite(
-            ReasonCode.NOT_REQUESTED,
-            f"{cluster.name} does not appear to be a standby",
+        raise NotEvaluated(
+            f"{cluster.name} does not appear to be a standby, so its workloads were not compared",
             remedy="if it is one, declare that with --standby or the key standby_for",
         )
 
