@@ -21,7 +21,17 @@ assumed:
   skipping:
     is: [argocd.argoproj.io/hook, kustomize.toolkit.fluxcd.io/ssa, kustomize.toolkit.fluxcd.io/reconcile]
     says: can make the tool leave an existing object as it is
+  flux_order:
+    is: [status.inventory.entries, spec.dependsOn, spec.wait, spec.healthChecks]
+    says: a Kustomization is applied in three stages, each only if all of it passes a dry run (ApplyAllStaged in fluxcd/pkg e2cfd1a2); wait replaces healthChecks
+  argo_cd_order:
+    is: [status.resources, argocd.argoproj.io/sync-wave, SkipDryRunOnMissingResource=true]
+    says: an unknown kind fails the whole sync, and namespaces and CRDs move to the wave of their first use (pkg/sync of gitops-engine)
+  argo_cd_retries:
+    is: [spec.syncPolicy.retry.limit]
+    says: an automated sync is retried five times by default, and then not for the same revision (autoSync in Argo CD 37ee0097)
 not_judged:
+- the order of a first sync with the real programs; it follows their source
 - the options of an Application or Kustomization in another cluster
 - HelmReleases and Helm charts with the real programs; fixes and changes were run with Kustomize sources
 - the sync status and suspension, which the systems Argo CD ApplicationSet and Flux judge

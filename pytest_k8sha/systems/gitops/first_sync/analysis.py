@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.systems.gitops.first_sync import argo_cd, flux, packages
+from pytest_k8sha.systems.gitops.first_sync import argo_cd, flux, packages, retries
 from pytest_k8sha.systems.gitops.first_sync.graph import Provider, awaited
 from pytest_k8sha.systems.gitops.first_sync.model import (
     APPLICATION,
@@ -22,7 +22,7 @@ from pytest_k8sha.systems.gitops.first_sync.problems import SyncProblem
 
 if TYPE_CHECKING:
     from pytest_k8sha.systems.gitops.first_sync.graph import Deadlock, Need
-    from pytest_k8sha.systems.gitops.first_sync.model import Installation, Sync
+    from pytest_k8sha.systems.gitops.first_sync.model import Installation
 
 _TOOLS = {
     KUSTOMIZATION: flux.add_kustomization,
@@ -58,16 +58,21 @@ def problems_of(installation: Installation, outside: Callable[[Need], str]) -> l
         problems.append(SyncProblem(need, deadlock, doubt, may_be_bootstrapped=bool(sign)))
 
     blocked = {(problem.sync, problem.provider) for problem in problems}
-    for need in _races(plan):
-        problem = SyncProblem(need, None, need.doubt or need.providers[0].doubt)
-        if (problem.sync, problem.provider) not in blocked and not outside(need):
+    for problem in retries.problems_of(plan):
+        if (problem.sync, problem.provider) not in blocked and not outside(problem.need):
             problems.append(problem)
 
     problems.sort(key=lambda problem: (problem.may_be_bootstrapped, bool(problem.doubt)))
-    by_cause = grouped(((problem.sync, problem.code), problem) for problem in problems)
-    for first, *others in by_cause.values():
+    merged = []
+    for first, *others in grouped((_cause_of(problem), problem) for problem in problems).values():
         first.similar = [other.need for other in others]
-    return [first for first, *_ in by_cause.values()]
+        merged.append(first)
+    return merged
+
+
+def _cause_of(problem: SyncProblem) -> object:
+    """Returns what the problems have in common that one change resolves, or that one script explains."""
+    return problem.doubt if problem.may_be_bootstrapped else (problem.sync, problem.code)
 
 
 def _plan(installation: Installation) -> SyncPlan:
@@ -119,7 +124,7 @@ def _doubts(plan: SyncPlan, deadlock: Deadlock) -> Iterator[str]:
     if need.key.kind not in {CRD, "Namespace"}:
         return
 
-    order = {each for each in plan.needs() if each.is_order}
+    order = plan.order()
     earlier = awaited(need.step, order)
     for package, defined in plan.packages.items():
         if not packages.may_have_anything(package) or package is need.user:
@@ -128,37 +133,3 @@ def _doubts(plan: SyncPlan, deadlock: Deadlock) -> Iterator[str]:
         is_parallel = "crd" in package.name and need.step not in awaited(defined, order)
         if defined in earlier or is_parallel:
             yield f"{package} was not read, and may have it too"
-
-
-def _races(plan: SyncPlan) -> Iterator[Need]:
-    """Yields the needs that an Application meets only if their provider is faster than its limited retries."""
-    waves = {}
-    for sync in plan.installation.syncs.values():
-        if sync.resource.kind == APPLICATION:
-            waves[sync] = {each.key: wave for each, wave in argo_cd.positions(sync).items()}
-
-    def is_late(provider: Sync, user: Sync) -> bool:
-        """Whether the waves of an Application that deploys both fail to put the provider first."""
-        of_user = plan.installation.lineage(user)
-        of_provider = plan.installation.lineage(provider)
-        parent = next((sync for sync in of_user if sync in of_provider), None)
-        if parent is None or parent not in waves or parent in {user, provider}:
-            return False
-
-        user_wave = waves[parent].get(of_user[of_user.index(parent) - 1].key, (0, 0))
-        provider_wave = waves[parent].get(of_provider[of_provider.index(parent) - 1].key, (0, 0))
-        if user_wave != provider_wave:
-            return provider_wave > user_wave
-
-        # Sharing a wave is an oversight only where the waves are what orders the Applications.
-        is_ordered = APPLICATION in plan.installation.health_checks and user_wave != (0, 0)
-        return (is_ordered and of_user[1] is parent) or argo_cd.retry_limit(user) == 0
-
-    for need in plan.needs():
-        user = need.step.sync
-        if user not in waves or not need.providers or need.key.kind not in {CRD, "Namespace"}:
-            continue
-
-        gives_up = argo_cd.retry_limit(user) is not None
-        if gives_up and all(is_late(provider.step.sync, user) for provider in need.providers):
-            yield need

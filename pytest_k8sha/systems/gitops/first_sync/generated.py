@@ -17,9 +17,6 @@ _SECRET_NAMES = {
     _EXTERNAL_SECRET: "spec.target.name",
     _CERTIFICATE: "spec.secretName",
     ("bitnami.com", "SealedSecret"): "metadata.name",
-    ("onepassword.com", "OnePasswordItem"): "metadata.name",
-    ("secrets.hashicorp.com", "VaultStaticSecret"): "spec.destination.name",
-    ("kafka.strimzi.io", "KafkaUser"): "metadata.name",
 }
 """The field that names the Secret. Without it, the Secret has the name of the resource."""
 
@@ -29,7 +26,9 @@ _SOURCES = {
 }
 """The field that refers to the source of the data, with its default kind."""
 
-KINDS = (*_SECRET_NAMES, _DATABASE, *_STORES, *_ISSUERS)
+WITH_SETTINGS = (*_SOURCES, _DATABASE, *_STORES, *_ISSUERS)
+"""The kinds of which more than the name matters."""
+KINDS = {*_SECRET_NAMES, *WITH_SETTINGS}
 
 
 def secrets_of(resource: Resource) -> Iterator[Key]:

@@ -101,6 +101,10 @@ class Graph:
         for step in self.steps:
             yield from step.needs
 
+    def order(self) -> set[Need]:
+        """Returns what the syncs are told to wait for."""
+        return {need for need in self.needs() if need.is_order}
+
     def deadlocks(self) -> Iterator[Deadlock]:
         """Yields the causes of all deadlocks, and not the needs that only wait behind one."""
         met: set[Need] = set()

@@ -122,6 +122,8 @@ class RemotePackage:
     has_other_values: bool = False
     skips_crds: bool = False
     """Whether the folder ``crds`` of the chart is not installed."""
+    manages_crds: bool = False
+    """Whether its release says how to install its CRDs."""
 
     def __str__(self) -> str:
         return f"the chart {self.name}" if self.is_chart else f"the source {self.name}"

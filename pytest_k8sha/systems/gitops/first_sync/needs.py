@@ -13,9 +13,8 @@ from pytest_k8sha.core.text import plural_of
 from pytest_k8sha.rules.workloads.admission.admission_requests import Request
 from pytest_k8sha.rules.workloads.pod_specs.pod_references import references
 from pytest_k8sha.systems.gitops.first_sync import generated
-from pytest_k8sha.systems.gitops.first_sync.graph import Graph, Provider, Step, awaited
+from pytest_k8sha.systems.gitops.first_sync.graph import Graph, Need, Provider, Step, awaited
 from pytest_k8sha.systems.gitops.first_sync.model import (
-    CRD,
     SYNC_KINDS,
     Key,
     definition_key,
@@ -118,20 +117,22 @@ class SyncPlan(Graph):
 
     def add_webhooks(self) -> None:
         """Adds the needs for the servers of webhooks. Call it once all resources are added."""
+        needs = set(self.needs())
+        order = self.order()
         for resource, registered in self.applied.items():
             if not resource.key.kind.endswith("WebhookConfiguration"):
                 continue
 
             for webhook in resource.obj.get("webhooks") or ():
                 if webhook.get("failurePolicy") != "Ignore":
-                    self._add_webhook(webhook, registered)
+                    self._add_webhook(webhook, registered, needs, order)
 
-    def _add_webhook(self, webhook: Object, registered: Step) -> None:
+    def _add_webhook(
+        self, webhook: Object, registered: Step, needs: set[Need], order: set[Need]
+    ) -> None:
         """Adds a need to each object that a webhook's server waits for, and that is applied after the webhook."""
         cluster = registered.sync.destination
         key = Key("", WEBHOOK, "", str(webhook.get("name")))
-        needs = set(self.needs())
-        order = {need for need in needs if need.is_order}
 
         prerequisites: set[Step] = set()
         for service, server in self._servers(webhook, cluster):
@@ -144,9 +145,8 @@ class SyncPlan(Graph):
             if step is registered or step not in prerequisites or step.sync.destination != cluster:
                 continue
             if self._intercepts(webhook, resource, cluster) and registered in awaited(step, order):
-                doubt = "its labels were not read" if resource.is_unread else ""
-                if not webhook.get("objectSelector"):
-                    doubt = ""
+                may_be_exempt = resource.is_unread and webhook.get("objectSelector")
+                doubt = f"the labels of {resource.key} were not read" if may_be_exempt else ""
                 self.require(step, key, resource, resource.doubt or doubt)
 
     def _servers(self, webhook: Object, cluster: str) -> Iterator[tuple[Resource, Resource]]:
@@ -190,8 +190,6 @@ def _needed(resource: Resource) -> Iterator[Key]:
     """Yields the objects without which a resource does not become healthy."""
     obj = resource.obj
     key = resource.key
-    if key.kind == CRD:
-        return
     if key.kind == CLAIM:
         yield from _storage_classes(obj)
     if resource.kind in generated.KINDS:

@@ -1,6 +1,6 @@
 """Derives what a remote chart provides and needs, without the network: from ``packages.toml``, its name and its values.
 
-Only the table is certain. What follows from a name or a value carries a doubt.
+What follows from only a name or only a value carries a doubt.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ def _stems(name: str) -> set[str]:
 @cache
 def names_for(group: str) -> list[str]:
     """Returns the well-known packages that define an API group."""
-    return [name for name, facts in _table().items() if group in facts["defines"]]
+    return [name for name, facts in _table().items() if group in facts.get("defines", ())]
 
 
 def may_have_anything(package: RemotePackage) -> bool:
@@ -78,7 +78,7 @@ def defines(package: RemotePackage, definition: Key) -> bool:
     """Whether a package is known or likely to install a CRD."""
     facts = _facts(package.name)
     if facts:
-        matches = definition.group in facts["defines"]
+        matches = definition.group in facts.get("defines", ())
     elif names_for(definition.group) and not may_have_anything(package):
         matches = False  # such as the chart grafana, which is not grafana-operator
     else:
@@ -97,10 +97,14 @@ def _installs_crds(package: RemotePackage, facts: Object) -> bool:
         is_enabled = any(value_at(package.values, path) for path in facts["only_with"])
         return is_enabled or package.has_other_values
 
-    settings = _settings(package.values)
-    return not any(
-        value is False and _CRD_SWITCH.fullmatch(path.lower()) for path, value in settings
-    )
+    return False not in _crd_switches(package)
+
+
+def _crd_switches(package: RemotePackage) -> list[object]:
+    """Returns the values, such as ``crds.enabled``, that say whether a chart installs its CRDs."""
+    return [
+        value for path, value in _settings(package.values) if _CRD_SWITCH.fullmatch(path.lower())
+    ]
 
 
 def _settings(values: Object, prefix: str = "") -> Iterator[tuple[str, Any]]:
@@ -142,7 +146,9 @@ def add(
 
     for path, value in _settings(package.values):
         key = _needed_for(path.lower(), value, package.namespace)
-        if key is None or (key.kind == CRD and defines(package, key)):
+        if key is None or key.group in facts.get("only_if_served", ()):
+            continue
+        if key.kind == CRD and defines(package, key):
             continue
 
         doubt = f"{package} was not rendered, and the need follows from its value {path}"
@@ -171,12 +177,21 @@ def add_definitions(plan: SyncPlan) -> None:
     """Makes the packages the providers of the CRDs that anything needs. Call it once all resources are added."""
     needed = dict.fromkeys(need.key for need in plan.needs() if need.key.kind == CRD)
     for package, defined in plan.packages.items():
-        doubt = ""
-        if not _facts(package.name):
-            doubt = f"{package} was not read, and only its name suggests that it has the CRD"
-        elif package.has_other_values:
-            doubt = f"{package} has values that were not read"
-
         for definition in needed:
             if defines(package, definition):
-                plan.provide(definition, Provider(defined, package, doubt))
+                plan.provide(definition, Provider(defined, package, _doubt(package, definition)))
+
+
+def _doubt(package: RemotePackage, definition: Key) -> str:
+    """Returns why a package that `defines` a CRD may not do so."""
+    if package.has_other_values:
+        return f"{package} has values that were not read"
+    if _facts(package.name):
+        return ""
+
+    # An operator that is named after the API group, and that is told to install its CRDs.
+    is_operator = package.name.endswith(("-operator", "-controller")) and package.manages_crds
+    is_namesake = not _stems(package.name).isdisjoint(definition.group.split("."))
+    if is_namesake and (is_operator or True in _crd_switches(package)):
+        return ""
+    return f"{package} was not read, and only its name suggests that it has the CRD"

@@ -45,8 +45,10 @@ class SyncProblem:
     deadlock: Deadlock | None
     doubt: str = ""
     may_be_bootstrapped: bool = False
+    is_awaited: bool = False
+    """Whether the provider starts only once this Application is healthy, which it may be without the need."""
     similar: list[Need] = field(default_factory=list)
-    """The other needs of the sync that have the same cause and provider."""
+    """The other needs that have the same cause."""
 
     @property
     def sync(self) -> Sync:
@@ -63,7 +65,7 @@ class SyncProblem:
     @property
     def cause(self) -> str:
         if self.deadlock is None:
-            return RACE
+            return _CAUSES[self.need.key.kind] if self.is_awaited else RACE
         if not self.need.is_order:
             return _CAUSES.get(self.need.key.kind, "object-too-late")
 
@@ -112,6 +114,11 @@ class SyncProblem:
         return f", which comes from {self.provider.key}"
 
     def _reasons(self) -> list[str]:
+        if self.is_awaited:
+            return [
+                "That is in a later wave, which starts only once this Application is healthy",
+                "Whether it is healthy while its sync fails depends on the version of Argo CD and on its health check",
+            ]
         if self.deadlock is None:
             retries = argo_cd.retry_limit(self.sync)
             return [f"That is not in an earlier wave, and Argo CD gives up after {retries} retries"]
@@ -132,8 +139,10 @@ class SyncProblem:
     @property
     def remedy(self) -> str:
         need = self.need
-        if self.deadlock is None:
+        if self.deadlock is None and not self.is_awaited:
             return f"put it in a later sync wave than {self.provider.key}, or set spec.syncPolicy.retry.limit to -1"
+        if self.may_be_bootstrapped:
+            return f"confirm that the procedure for a new cluster creates {need.key} before the first sync"
         if self.cause == DEPENDENCY_CYCLE:
             return "remove one dependency of the cycle"
         if need.is_order:
@@ -150,6 +159,10 @@ class SyncProblem:
         kind = self.sync.resource.kind
         users = listed(self._users, 3)
         origin = _name(need.providers[0].origin)
+        if self.provider is self.sync and self.deadlock and self.deadlock.through:
+            return f"create {need.key} from something that does not need {users}"
+        if kind == HELM_RELEASE and self.provider is self.sync and need.key.kind != CRD:
+            return f"have the chart create {origin} before {users}, or run the hook after the installation"
         if kind == APPLICATION and self.provider is self.sync:
             return f"put {origin} in an earlier phase or sync wave than {users}"
 

@@ -238,6 +238,8 @@ class EntryPoint:
         package = RemotePackage(
             chart.rpartition("/")[2], namespace=sync.target_namespace, skips_crds=skips_crds
         )
+        package.manages_crds = bool(sync.setting("install.crds")) and not skips_crds
+
         layers = []
         for reference in sync.setting("valuesFrom") or ():
             source = self._by_key.get(sync.referenced("", reference["kind"], reference))

@@ -1,0 +1,88 @@
+"""Judges the first sync of a running cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.text import listed
+from pytest_k8sha.systems.gitops.first_sync.analysis import problems_of
+from pytest_k8sha.systems.gitops.first_sync.cluster import ClusterReader, sign_of_bootstrap
+from pytest_k8sha.systems.gitops.first_sync.model import APPLICATION, Resource
+
+if TYPE_CHECKING:
+    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
+    from pytest_k8sha.systems.gitops.first_sync.model import Installation, Sync
+    from pytest_k8sha.systems.gitops.first_sync.problems import SyncProblem
+
+_PASSED = (
+    "none of its objects needs something that is deployed only after it. What Flux and Argo CD do not deploy is "
+    "assumed to be there: Terraform, scripts and pipelines are not visible"
+)
+
+
+def findings_of(objects: ClusterObjects) -> Iterator[Finding]:
+    """Yields the findings of each sync. Raises `NotEvaluated` if there is none."""
+    reader = ClusterReader(objects)
+    installation = reader.installation()
+    if not installation.syncs:
+        raise NotEvaluated("there is no Kustomization, HelmRelease or Application")
+
+    problems = problems_of(installation, sign_of_bootstrap)
+    unread = list(reader.unread)
+    kinds = set(_kinds_to_read(problems))
+    if kinds:
+        installation = reader.installation(kinds)
+        problems = problems_of(installation, sign_of_bootstrap)
+
+    for problem in problems:
+        yield Finding.failed(
+            problem.sync.resource.obj,
+            problem.message,
+            code=problem.code,
+            remedy=problem.remedy,
+            suggestion=not problem.is_certain,
+        )
+
+    failed = {problem.sync for problem in problems}
+    for sync in installation.syncs.values():
+        if sync not in failed:
+            yield _without_deadlock(sync, installation)
+    if unread:
+        yield Finding.inconclusive(
+            "the order of the first sync",
+            f"it also depends on {listed(unread)}, which could not be read",
+        )
+
+
+def _kinds_to_read(problems: list[SyncProblem]) -> Iterator[tuple[str, str]]:
+    """Yields the kinds of the custom resources that seem to stop an Application. They may skip its dry run."""
+    for problem in problems:
+        if problem.sync.resource.kind != APPLICATION:
+            continue
+
+        for need in (problem.need, *problem.similar):
+            if isinstance(need.user, Resource) and need.user.is_unread and need.user.is_custom:
+                yield need.user.kind
+
+
+def _without_deadlock(sync: Sync, installation: Installation) -> Finding:
+    obj = sync.resource.obj
+    for key in sync.dependencies:
+        if key not in installation.syncs:
+            return Finding.failed(
+                obj,
+                f"its first sync on an empty cluster cannot start: it depends on {key}, which does not exist",
+                code=f"missing-dependency:{key.name}",
+                remedy="correct the name in spec.dependsOn, or remove the entry",
+            )
+
+    if not sync.resources:
+        return Finding.skipped(obj, "its status does not list what it deploys; lint its repository")
+    if sync.destination:
+        return Finding.skipped(
+            obj, "its objects are in another cluster, so only CRDs and namespaces were followed"
+        )
+    return Finding.passed(obj, _PASSED)
