@@ -35,7 +35,7 @@ rules:
   resources: [cephblockpools, cephclusters, cephfilesystems, cephobjectstores]
   verbs: [get, list, watch]
 - apiGroups: [cert-manager.io]
-  resources: [certificates]
+  resources: [certificates, clusterissuers, issuers]
   verbs: [get, list, watch]
 - apiGroups: [cilium.io]
   resources: [ciliumclusterwidenetworkpolicies, ciliumendpoints, ciliumloadbalancerippools, ciliumnetworkpolicies,

@@ -231,5 +231,5 @@ def sign_of_bootstrap(need: Need) -> str:
         created = provider.origin.text("metadata.creationTimestamp")
         managed = provider.step.sync.resource.text("metadata.creationTimestamp")
         if created and managed and seconds_of(created) + _HEAD_START < seconds_of(managed):
-            return f"{provider.origin.key} is older than {provider.step.sync.key}, so a script or Terraform may install it"
+            return f"{provider.origin.key} is older than {provider.step.sync.key}, so a script may have installed it"
     return ""
