@@ -56,11 +56,11 @@ def _store_of(external: Object) -> str:
 def _credentials(store: Object, namespace: str) -> Iterator[NeededObject]:
     """Yields the Secrets of a store. One without a namespace is in that of the ExternalSecret."""
     name = str(ObjectRef.of(store))
-    for secret in _secret_selectors(value_at(store, "spec.provider"), namespace):
+    for secret in secret_selectors(value_at(store, "spec.provider"), namespace):
         yield NeededObject(secret, Use.ACCESS, f"the credentials of {name}", needed_by=[name])
 
 
-def _secret_selectors(settings: object, namespace: str) -> Iterator[ObjectRef]:
+def secret_selectors(settings: object, namespace: str) -> Iterator[ObjectRef]:
     """Yields the Secret of each map with ``name`` and ``key``, at any depth of a provider's settings."""
     if not isinstance(settings, dict):
         return
@@ -68,7 +68,7 @@ def _secret_selectors(settings: object, namespace: str) -> Iterator[ObjectRef]:
     if settings.get("name") and "key" in settings and settings.get("type") != "ConfigMap":
         yield ObjectRef("Secret", settings["name"], settings.get("namespace") or namespace)
     for value in settings.values():
-        yield from _secret_selectors(value, namespace)
+        yield from secret_selectors(value, namespace)
 
 
 def _is_random(external: Object) -> bool:

@@ -38,10 +38,16 @@ _FIELDS = {
 }
 _MOVER = "spec.*.moverPodLabels.* spec.*.moverServiceAccount"
 _REBUILD_FIELDS = {
-    "argoproj.io/Application": "spec.source.repoURL spec.sources.repoURL spec.destination.server",
+    "argoproj.io/Application": (
+        "spec.source.repoURL spec.sources.repoURL spec.destination.server spec.project status.controllerNamespace "
+        "status.sourceType status.operationState.syncResult.resources.hookType"
+    ),
     "external-secrets.io/ClusterSecretStore": "spec.provider.vault.server",
+    "external-secrets.io/ExternalSecret": "spec.secretStoreRef.kind spec.secretStoreRef.name",
     "external-secrets.io/SecretStore": "spec.provider.vault.server",
-    "helm.toolkit.fluxcd.io/HelmRelease": "spec.valuesFrom.kind spec.valuesFrom.name status.inventory.entries.id",
+    "helm.toolkit.fluxcd.io/HelmRelease": (
+        "spec.targetNamespace spec.valuesFrom.kind spec.valuesFrom.name status.inventory.entries.id"
+    ),
     "kustomize.toolkit.fluxcd.io/Kustomization": "status.inventory.entries.id",
     "source.toolkit.fluxcd.io/GitRepository": "spec.url",
     "source.toolkit.fluxcd.io/HelmRepository": "spec.url",

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.systems.external_secrets.rebuild import secret_selectors
 from pytest_k8sha.systems.gitops.first_sync.model import Key, Resource
 
 _EXTERNAL_SECRET = ("external-secrets.io", "ExternalSecret")
@@ -51,18 +52,7 @@ def inputs_of(resource: Resource) -> Iterator[Key]:
         kind = resource.text(f"{path}.kind") or default_kind
         yield Key.of(group, kind, key.namespace, resource.text(f"{path}.name"))
     elif resource.kind in _STORES:
-        yield from _credentials(value_at(resource.obj, "spec.provider"), key.namespace)
+        for secret in secret_selectors(value_at(resource.obj, "spec.provider"), key.namespace):
+            yield Key("", "Secret", secret.namespace, str(secret.name))
     elif resource.text("spec.ca.secretName"):
         yield Key("", "Secret", key.namespace, resource.text("spec.ca.secretName"))
-
-
-def _credentials(settings: object, namespace: str) -> Iterator[Key]:
-    """Yields the Secrets in the settings of a store. Each provider has other fields, all with a name and a key."""
-    if not isinstance(settings, dict):
-        return
-
-    if {"name", "key"} <= settings.keys():
-        kind = str(settings.get("type") or "Secret")
-        yield Key("", kind, str(settings.get("namespace") or namespace), str(settings["name"]))
-    for value in settings.values():
-        yield from _credentials(value, namespace)
