@@ -28,7 +28,7 @@ STANDBY_REHEARSAL = "AVL-WIF-008"
 STANDBY_CREDENTIALS = "FLT-DRF-002"
 WHOLE_CLUSTER = "cluster"
 """The value of ``--lose`` that stands for the cluster itself."""
-RECOVERY_CHECKS = ("RST-COV-001",)
+RECOVERY_CHECKS = ("RST-COV-001", "RST-CLU")
 """The checks that say what is missing to rebuild a lost cluster."""
 
 

@@ -23,6 +23,7 @@ _TEST_ENVIRONMENT = re.compile(
     r"(?<![a-z])(staging|stage|stg|dev|development|test|testing|qa|uat|sandbox|preview|(?:pre|non)-?prod)(?![a-z])"
 )
 _STANDBY_NAME = re.compile(r"(?<![a-z])(dr|standby|secondary|passive|failover|recovery)(?![a-z])")
+_ROLES = ("primary", "main", "replica", "standby", "secondary", "dr")
 _ENVIRONMENT_LABELS = ("env", "environment", "stage")
 
 
@@ -73,7 +74,7 @@ def pair(
             signs.add(workload, counterpart)
         elif counterpart:
             pairing.pairs.append(WorkloadPair(workload, counterpart))
-        elif renamed := _renamed(workload, unpaired):
+        elif renamed := _renamed(pairing, workload, unpaired):
             unpaired.remove(renamed)
             pairing.pairs.append(WorkloadPair(workload, renamed))
         elif _has_owner(standby, workload):
@@ -144,23 +145,19 @@ class _Signs:
         return ""
 
 
-def _renamed(workload: Workload, candidates: list[Workload]) -> Workload | None:
-    """Finds a workload whose name differs in one word, such as ``db-west`` for ``db-east``, with the same programs."""
-    words = workload.name.split("-")
+def _renamed(pairing: Pairing, workload: Workload, candidates: list[Workload]) -> Workload | None:
+    """Finds a workload that is named after its cluster or role, such as ``db-west`` for ``db-east``."""
+    ignored = {*pairing.primary.split("-"), *pairing.standby.split("-"), *_ROLES}
+    words = set(workload.name.split("-")) - ignored
     similar = []
     for other in candidates:
         if (other.kind, other.namespace) != (workload.kind, workload.namespace):
             continue
 
-        other_words = set(other.name.split("-"))
-        has_similar_name = len(other_words.intersection(words)) >= max(len(words) - 1, 1)
-        if has_similar_name and _programs(other) == _programs(workload):
+        other_words = set(other.name.split("-")) - ignored
+        if other_words == words and _images(other) == _images(workload):
             similar.append(other)
     return similar[0] if len(similar) == 1 else None
-
-
-def _programs(workload: Workload) -> tuple[set[str], list[object]]:
-    return _images(workload), [(c.get("command"), c.get("args")) for c in workload.containers]
 
 
 def _has_owner(standby: Inventory, workload: Workload) -> bool:

@@ -19,6 +19,7 @@ from pytest_k8sha.whatif.unread_resources import NEW_PODS, require
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.multicluster.standbys import Pairing
     from pytest_k8sha.rules.workloads.model import Workload
+    from pytest_k8sha.whatif.replicas import Source
     from pytest_k8sha.whatif.standby.model import ClusterView, ScaleUp
     from pytest_k8sha.whatif.sweep import Sweep
 
@@ -59,16 +60,28 @@ def rehearse(
     )
     others += _unless_unread("volumes", primary_volumes.findings(pairing, primary, standby))
 
+    return StandbyAnswer(
+        pairing, scale_ups, others, _not_compared(pairing, primary, standby, source)
+    )
+
+
+def _not_compared(
+    pairing: Pairing, primary: ClusterView, standby: ClusterView, source: Source
+) -> list[str]:
     gaps = [
         f"some calls in {c.name} ({c.calls.gap_text})" for c in (primary, standby) if c.calls.gaps
     ]
+    if pairing.missing:
+        gaps.append("the room that the missing workloads need")
+    if any(workload.scalable and not workload.replicas for workload in primary.inventory.workloads):
+        gaps.append(f"the workloads at 0 replicas in {primary.name}")
     if primary.usage.unavailable:
         gaps.append(f"the load, since {primary.name} has no usage figures")
     elif standby.usage.nodes_unavailable:
         gaps.append(f"the present usage of the nodes of {standby.name}")
     if any(source.snapshot[resource] for resource in NEW_PODS if "webhook" in resource):
         gaps.append("the answers of admission webhooks")
-    return StandbyAnswer(pairing, scale_ups, others, [*gaps, *_NEVER_COMPARED])
+    return [*gaps, *_NEVER_COMPARED]
 
 
 def _unless_unread(subject: str, findings: Iterator[Finding]) -> Iterator[Finding]:

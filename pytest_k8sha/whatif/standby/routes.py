@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.dependencies.routes import GATEWAY_API, ROUTE_KINDS, route_references
@@ -43,7 +44,7 @@ class StandbyRoutes:
         self._scale_ups = {str(scale_up.pair.standby): scale_up for scale_up in scale_ups}
         self._primary = primary
         self._standby = standby
-        self._broken = {str(f.object): f for f in references if f.is_failed}
+        self._references = references
         self._workloads = grouped((w.namespace, w) for w in standby.inventory.workloads)
         self._needed: dict[_Key, ScaleUp] = {}
         """The Services in front of the workloads in the primary."""
@@ -123,6 +124,13 @@ class StandbyRoutes:
             added = {k: value for k, value in labels_of(pod).items() if declared.get(k) != value}
             yield pair.standby.labels | added
 
+    @cached_property
+    def _broken(self) -> dict[str, Finding]:
+        """The worst finding of each route and Gateway that has not passed."""
+        findings = [f for f in self._references if f.is_failed or f.is_inconclusive]
+        findings.sort(key=lambda finding: finding.is_failed)
+        return {str(finding.object): finding for finding in findings}
+
     def _judge_routes(self) -> Iterator[Finding]:
         own = _routes(self._standby)
         own_hosts = defaultdict(set)
@@ -167,9 +175,13 @@ class StandbyRoutes:
                 route, f"it needs Service {listed(failed)}, which is missing or differs"
             )
 
-        broken = self._broken.get(str(ObjectRef.of(route)))
-        if broken:
-            return Finding.failed(route, broken.seen, code="no-backend", remedy=broken.remedy)
+        for name in (str(ObjectRef.of(route)), *_parents(route)):
+            broken = self._broken.get(name)
+            if broken and broken.is_failed:
+                text = f"{name} cannot be used: {broken.seen}"
+                return Finding.failed(route, text, code="no-backend", remedy=broken.remedy)
+            if broken:
+                return Finding.inconclusive(route, f"{name} may be unusable: {broken.seen}")
 
         try:
             lacking = self._lacking_object(route, original) if original else ""
@@ -233,6 +245,12 @@ def _targets(route: Object) -> Iterator[tuple[str, _Key]]:
             host,
             (reference.get("namespace") or route["metadata"]["namespace"], reference["name"]),
         )
+
+
+def _parents(route: Object) -> Iterator[str]:
+    for parent in route["spec"].get("parentRefs") or ():
+        namespace = parent.get("namespace") or route["metadata"]["namespace"]
+        yield str(ObjectRef(parent.get("kind", "Gateway"), parent["name"], namespace))
 
 
 def _class_of(cluster: ClusterView, ingress: Object) -> Object | None:

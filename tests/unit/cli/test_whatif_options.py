@@ -41,7 +41,7 @@ def argv(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> list[str]:
             ),
         ),
         ("--lose=zone=a,pool=b --drain=pool=c", "AVL-WIF-004 AVL-WIF-005"),
-        ("--lose=cluster", "AVL-WIF-008 RST-COV-001"),
+        ("--lose=cluster", "AVL-WIF-008 RST-COV-001 RST-CLU"),
         ("--change=good.yaml --base=good.yaml", "AVL-CHG"),
         ("--upgrade=1.36 --drain=pool=c", "AVL-UPG AVL-WIF-003 AVL-WIF-004 AVL-WIF-005"),
     ],

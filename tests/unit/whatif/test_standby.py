@@ -16,6 +16,7 @@ from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 from pytest_k8sha.clusters.spec import FleetSpec
 from pytest_k8sha.clusters.usage.model import Amount, Usage
 from pytest_k8sha.core.errors import Inconclusive, UsageError
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.core.kubernetes.well_known_labels import REGION, ZONE
 from pytest_k8sha.core.text import plural_of
@@ -75,7 +76,9 @@ def fake_sweep(source, pending):
     )
 
 
-def outcome(primary, standby, *, name="west", declared=True, used=None, pending="", unread=()):
+def outcome(
+    primary, standby, *, name="west", declared=True, used=None, pending="", unread=(), references=()
+):
     """Returns the code of each failure, with ``?`` for a suggestion, and the other verdicts of Deployments."""
     _, east = cluster("east", primary)
     source, west = cluster(name, standby)
@@ -85,7 +88,9 @@ def outcome(primary, standby, *, name="west", declared=True, used=None, pending=
 
     pairing = standbys.pair("east", east.inventory, name, west.inventory, is_declared=declared)
     results = set()
-    for finding in rehearse(pairing, east, west, fake_sweep(source, pending)).findings():
+    for finding in rehearse(
+        pairing, east, west, fake_sweep(source, pending), references
+    ).findings():
         if finding.is_failed:
             results.add(finding.code + ("?" if finding.suggestion else ""))
         elif finding.object.kind == "Deployment":
@@ -156,7 +161,7 @@ def test_a_failure_of_another_version_is_a_suggestion():
 
 
 @pytest.mark.parametrize(
-    ("name", "expected"), [("web-west", "passed"), ("api", "workload-missing")]
+    ("name", "expected"), [("web-west", "passed"), ("web-admin", "workload-missing")]
 )
 def test_a_workload_may_be_named_after_its_cluster(name, expected):
     renamed = web(0)
@@ -336,6 +341,20 @@ def test_a_called_service_must_exist_in_the_standby():
 )
 def test_the_standby_needs_the_services_and_routes_of_the_primary(objects, expected):
     assert outcome([*RUNNING, SERVICE, ROUTE], [web(0), *objects]) == {"passed", *expected}
+
+
+def test_a_route_fails_with_its_gateway():
+    version = "gateway.networking.k8s.io/v1"
+    rules = [{"backendRefs": [{"name": "web", "port": 8080}]}]
+    route = manifest(
+        version, "HTTPRoute", "shop/web", spec={"parentRefs": [{"name": "edge"}], "rules": rules}
+    )
+    failure = Finding.failed(manifest(version, "Gateway", "shop/edge"), "its class is missing")
+    primary = [*RUNNING, SERVICE, route]
+    standby = [web(0), SERVICE, route]
+
+    assert outcome(primary, standby) == {"passed"}
+    assert outcome(primary, standby, references=[failure]) == {"passed", "no-backend"}
 
 
 FLEET = FleetSpec.model_validate({"clusters": {"a": {}, "b": {"standby_for": "a"}, "c": {}}})

@@ -64,9 +64,7 @@ def _cause(code: str, title: str, about: str = "", absorbs: Sequence[str] = ()) 
             "{object} could not start in the standby",
             absorbs=["required-object-missing", "required-secret-missing", "pull-secret-missing"],
         ),
-        _cause(
-            "workload-missing", "The standby {object} lacks workloads of its primary", "cluster"
-        ),
+        _cause("workload-missing", "{object} lacks workloads of its primary", "cluster"),
         _cause("no-room", "The nodes of {object} are too small for a failover", "cluster"),
         _cause("quota", "A quota of {object} is too small for a failover", "namespace"),
         _cause(
@@ -83,18 +81,16 @@ def _cause(code: str, title: str, about: str = "", absorbs: Sequence[str] = ()) 
             "{object} would not serve requests after a failover",
             absorbs=["missing-backend"],
         ),
-        _cause(
-            "registry-in-primary", "The standby {object} needs a registry in its primary", "cluster"
-        ),
+        _cause("registry-in-primary", "{object} needs a registry in its primary", "cluster"),
         _cause("calls-primary", "{object} {calls|call} an address that is lost with the primary"),
         _cause(
             "data-missing",
-            "The standby {object} has no volumes for some data of its primary",
+            "{object} has no volumes for some data of its primary",
             "cluster",
         ),
         _cause(
             "data-out-of-reach",
-            "The standby {object} may be unable to use the volumes of its primary",
+            "{object} may be unable to use the volumes of its primary",
             "cluster",
         ),
     ],
