@@ -46,6 +46,10 @@ assumed:
     is: "@daily-random"
     at: operator/schedulecontroller/randomizer.go
     says: such a schedule has the usual interval, at a time that the operator chooses
+  pod_label:
+    is: k8upjob
+    at: operator/job/job.go
+    says: the label of backup pods
 not_judged:
 - what a backup command or a PreBackupPod dumps, and the files that restic arguments exclude
 - Archives, and the volumes that a PodConfig adds

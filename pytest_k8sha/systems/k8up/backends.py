@@ -6,7 +6,7 @@ from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.disaster_recovery.backup.coverage.objects import is_redacted
-from pytest_k8sha.disaster_recovery.backup.coverage.stores import stores_of
+from pytest_k8sha.disaster_recovery.backup.coverage.stores import port_of, stores_of
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import Store, Survives
 from pytest_k8sha.extension import value_at
 
@@ -24,6 +24,11 @@ class Backend:
     def __init__(self, schedule: Object) -> None:
         self._schedule = schedule["spec"]
         self._namespace = schedule["metadata"]["namespace"]
+
+        # A PodConfig can add volumes and labels to the backup pod.
+        self.has_pod_config = any(
+            value_at(self._schedule, path) for path in ("podConfigRef", "backup.podConfigRef")
+        )
 
         defaults = self._schedule.get("backend") or {}
         own = value_at(self._schedule, "backup.backend") or {}
@@ -59,9 +64,17 @@ class Backend:
         if self._type == "local":
             return self._local_store(objects)
         if self._type in {"s3", "rest"}:
-            address = self._settings.get("endpoint") or self._settings.get("url") or default_address
-            return stores.at_address(address, self._namespace)
+            return stores.at_address(self._address(default_address), self._namespace)
         return stores.in_cloud(f"a repository of type {self._type}")
+
+    def port(self, default_address: str) -> int:
+        """Returns the port to which a backup pod connects; 0 if that is unknown, or if there is none."""
+        if self._type in {"local", "swift"}:
+            return 0
+        return port_of(self._address(default_address) if self._type in {"s3", "rest"} else "")
+
+    def _address(self, default: str) -> str:
+        return self._settings.get("endpoint") or self._settings.get("url") or default
 
     def _local_store(self, objects: ClusterObjects) -> Store:
         path = PurePosixPath(self._settings.get("mountPath") or "")
@@ -72,10 +85,6 @@ class Backend:
             if path.is_relative_to(mount["mountPath"]) and mount["name"] in volumes:
                 return stores_of(objects).in_volume(volumes[mount["name"]], self._namespace)
 
-        # A PodConfig can add volumes.
-        has_pod_config = self._schedule.get("podConfigRef") or value_at(
-            self._schedule, "backup.podConfigRef"
-        )
-        if has_pod_config or (volumes and is_redacted(path)):
+        if self.has_pod_config or (volumes and is_redacted(path)):
             return Store("a directory of the backup pod")
         return Store("a directory that is deleted with the backup pod", Survives.NOTHING)

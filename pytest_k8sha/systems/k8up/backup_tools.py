@@ -14,7 +14,11 @@ from pytest_k8sha.core.commands import command
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.disaster_recovery.backup.coverage.creation import awaiting_first_backup, is_newer
 from pytest_k8sha.disaster_recovery.backup.coverage.objects import REDACTED, is_redacted
-from pytest_k8sha.disaster_recovery.backup.coverage.obstacles import Obstacle, missing_secret
+from pytest_k8sha.disaster_recovery.backup.coverage.obstacles import (
+    Obstacle,
+    denied_upload,
+    missing_secret,
+)
 from pytest_k8sha.disaster_recovery.backup.coverage.recency import Recency, recency
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
     OUTSIDE,
@@ -92,16 +96,13 @@ class _Schedule:
     def coverage(self, claim: Claim) -> Iterator[Coverage]:
         for selected in self.selection.of(claim):
             snapshot = self._last_snapshot(selected.path)
-            default_address = (
-                self.settings.s3_endpoint or value_at(snapshot, "spec.repository") or ""
-            )
             answer = Coverage(
                 claim,
                 selected.state,
                 f"{self.name} {selected.reason}",
                 selected.remedy,
                 self.obj,
-                store=self.backend.store(self.objects, default_address),
+                store=self.backend.store(self.objects, self._default_address(snapshot)),
             )
             yield (
                 answer
@@ -125,7 +126,15 @@ class _Schedule:
         else:
             answer = self._without_snapshot(answer)
 
-        return self._obstacle.applied_to(answer) if self._obstacle else answer
+        obstacle = self._obstacle
+        if not (obstacle or self.backend.has_pod_config):
+            port = self.backend.port(self._default_address(snapshot))
+            obstacle = denied_upload(self.objects, answer, {"k8upjob": "true"}, port)
+        return obstacle.applied_to(answer) if obstacle else answer
+
+    def _default_address(self, snapshot: Object | None) -> str:
+        """Returns the address of a backend that names none."""
+        return self.settings.s3_endpoint or value_at(snapshot, "spec.repository") or ""
 
     def _without_snapshot(self, answer: Coverage) -> Coverage:
         """Judges a claim by the Backups, which do not say what they saved."""

@@ -135,6 +135,10 @@ assumed:
     is: [volumeSnapshotsCompleted, csiVolumeSnapshotsCompleted]
     at: pkg/apis/velero/v1/backup_types.go
     says: a Backup counts its snapshots without naming their volumes, and omits a count of 0
+  repository_phase:
+    is: BackupRepositoryPhaseNotReady
+    at: pkg/repository/backup_repo_op.go
+    says: while the BackupRepository of a namespace is NotReady, its volumes are neither copied nor restored
 not_judged:
 - without a restore plan, which volumes the snapshots of a Backup are of, and restores from the snapshots of a provider
 - strategic merge patches of resource modifiers, which are refused

@@ -34,6 +34,10 @@ assumed:
     is: /mnt/
     at: internal/controller/utils/utils.go
     says: where a mover's additional volumes are mounted
+  pod_label:
+    is: SetOwnedByVolSync
+    at: internal/controller/mover/restic/mover.go
+    says: a mover pod has the label app.kubernetes.io/created-by=volsync, and its moverPodLabels
 not_judged:
 - a ReplicationDestination is no evidence of a restore, because it also succeeds if the repository has no snapshot
 - a restic mover that finds an empty volume succeeds without a snapshot, which only its log says

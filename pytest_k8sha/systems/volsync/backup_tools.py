@@ -13,7 +13,7 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.timestamps import format_timestamp, parse_timestamp
 from pytest_k8sha.disaster_recovery.backup.coverage.creation import awaiting_first_backup, is_newer
 from pytest_k8sha.disaster_recovery.backup.coverage.objects import REDACTED, is_redacted
-from pytest_k8sha.disaster_recovery.backup.coverage.obstacles import Obstacle
+from pytest_k8sha.disaster_recovery.backup.coverage.obstacles import Obstacle, denied_upload
 from pytest_k8sha.disaster_recovery.backup.coverage.recency import Recency, recency
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
     OUTSIDE,
@@ -22,7 +22,7 @@ from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
     Coverage,
     State,
 )
-from pytest_k8sha.extension import condition, name_of, value_at
+from pytest_k8sha.extension import condition, labels_of, name_of, value_at
 from pytest_k8sha.systems.volsync.destinations import Destination, Destinations
 
 if TYPE_CHECKING:
@@ -82,6 +82,18 @@ def _omission(claim: Claim, without_claim: Sequence[_Source]) -> Coverage:
     return Coverage(claim, State.NOT_SELECTED, reason, remedy)
 
 
+def _stopped_operator(objects: ClusterObjects) -> Obstacle | None:
+    deployments = objects.list("apps", "Deployment")
+    operators = [
+        obj for obj in deployments if labels_of(obj).get("app.kubernetes.io/name") == "volsync"
+    ]
+    if not operators or any(obj["spec"].get("replicas") != 0 for obj in operators):
+        return None
+
+    name = f"{operators[0]['metadata']['namespace']}/{name_of(operators[0])}"
+    return Obstacle("its operator has no replicas", f"scale Deployment {name} to one replica")
+
+
 class _Source:
     """One ReplicationSource."""
 
@@ -130,6 +142,14 @@ class _Source:
         else:
             answer = self._scheduled(answer)
 
+        labels = {
+            "app.kubernetes.io/created-by": "volsync",
+            **(value_at(self.obj, "spec.restic.moverPodLabels") or {}),
+        }
+        denial = denied_upload(self.objects, answer, labels, self.destination.port)
+        if denial:
+            answer = denial.applied_to(answer)
+
         if self.last_sync and is_newer(claim.obj, self.obj, answer.last_success):
             return awaiting_first_backup(answer)
         return answer
@@ -158,6 +178,19 @@ class _Source:
                 problem,
                 "give each ReplicationSource a Secret with its own path in RESTIC_REPOSITORY",
             )
+        return self._missing_snapshot_class() or self.objects.shared(_stopped_operator)
+
+    def _missing_snapshot_class(self) -> Obstacle | None:
+        movers = [value for value in self.obj["spec"].values() if isinstance(value, dict)]
+        for mover in movers:
+            name = mover.get("volumeSnapshotClassName")
+            if not name or mover.get("copyMethod") != "Snapshot":
+                continue
+
+            classes = self.objects.list("snapshot.storage.k8s.io", "VolumeSnapshotClass")
+            if name not in map(name_of, classes):
+                remedy = f"set volumeSnapshotClassName of {self.name} to a class of the volume's CSI driver"
+                return Obstacle(f"its VolumeSnapshotClass {name} does not exist", remedy)
         return None
 
     def _scheduled(self, answer: Coverage) -> Coverage:

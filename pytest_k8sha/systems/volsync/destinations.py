@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.disaster_recovery.backup.coverage.objects import is_redacted
-from pytest_k8sha.disaster_recovery.backup.coverage.stores import stores_of
+from pytest_k8sha.disaster_recovery.backup.coverage.stores import port_of, stores_of
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import Store
 
 if TYPE_CHECKING:
@@ -28,6 +28,8 @@ class Destination:
     """The name of the mover's Secret, if that is known not to exist."""
     repository: str = field(default="", repr=False)
     """Equal for sources that share a restic repository. It may hold a password."""
+    port: int = 0
+    """The port to which the mover connects. 0 if it is unknown, or if the node mounts the store."""
 
 
 class Destinations:
@@ -59,7 +61,8 @@ class Destinations:
         if address.startswith(_REMOTE_REPOSITORIES):
             store = self._stores.at_address(address, namespace)
             # A host without a domain is another Service in each namespace.
-            return Destination(store, repository=f"{store.description} {address.rstrip('/')}")
+            repository = f"{store.description} {address.rstrip('/')}"
+            return Destination(store, repository=repository, port=port_of(address))
 
         mounted = self._mounted(mover, address.removeprefix("local:"), namespace)
         if mounted:

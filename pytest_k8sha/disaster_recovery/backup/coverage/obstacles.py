@@ -13,10 +13,11 @@ from pytest_k8sha.clusters.kube.listing.data_keys import list_keys
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import Coverage, State
+from pytest_k8sha.disaster_recovery.backup.coverage.tools import Coverage, State, Survives
 from pytest_k8sha.rules.tenancy.network.calls.decisions import Decisions
 from pytest_k8sha.rules.tenancy.network.calls.findings import judge_configured_calls
-from pytest_k8sha.rules.tenancy.network.calls.network import Network
+from pytest_k8sha.rules.tenancy.network.calls.network import NO_ADDRESS, Network
+from pytest_k8sha.rules.tenancy.network.endpoints import Pod
 from pytest_k8sha.rules.tenancy.network.rules import Rules
 from pytest_k8sha.rules.workloads.networking import unresolved_addresses
 from pytest_k8sha.rules.workloads.pod_specs.pod_references import Reference, references
@@ -150,6 +151,46 @@ def _denied_connections(
             store = job.store.description
             remedy = f"add an egress rule that lets the pods of {job.name} reach {store}"
             yield Obstacle(f"no egress rule lets it reach {store}", remedy)
+
+
+def denied_upload(
+    objects: ClusterObjects, answer: Coverage, labels: dict[str, str], port: int
+) -> Obstacle | None:
+    """Finds the policies that keep a backup pod with these labels, in the claim's namespace, from a store outside."""
+    namespace = answer.claim.namespace
+    if answer.store is None or answer.survives >= Survives.UNKNOWN or not port:
+        return None
+
+    try:
+        policies = objects.list("networking.k8s.io", "NetworkPolicy")
+        created = [
+            p["metadata"]["creationTimestamp"]
+            for p in policies
+            if p["metadata"]["namespace"] == namespace
+        ]
+        if not created:
+            return None
+
+        network = objects.shared(_network)
+        template = {
+            "metadata": {"name": "backup", "labels": labels},
+            "spec": {},
+            "status": {"podIP": NO_ADDRESS},
+        }
+        if not Decisions(network).denies_outside(
+            Pod.of(template, network.namespaces[namespace]), port
+        ):
+            return None
+    except K8shaError as error:
+        return Obstacle(f"its network policies are not known: {error}", is_certain=False)
+
+    store = answer.store.description
+    selector = ",".join(f"{key}={value}" for key, value in labels.items())
+    remedy = f"add an egress rule that lets the pods with {selector} reach {store} on port {port}"
+
+    # After a success under the same policies, there may be a proxy, or nothing enforces them.
+    is_certain = max(created) > answer.last_success
+    return Obstacle(f"no egress rule lets its pods reach {store}", remedy, is_certain=is_certain)
 
 
 def _network(objects: ClusterObjects) -> Network:

@@ -51,6 +51,14 @@ def stores_of(objects: ClusterObjects) -> Stores:
     return objects.shared(Stores)
 
 
+def port_of(address: str) -> int:
+    """Returns the TCP port of a store's URL, or of a restic repository. Without an address, that of HTTPS."""
+    _, port = host_and_port(address.lower())
+    if address.startswith("sftp:"):
+        return port or 22
+    return port or (80 if "http://" in address else 443)
+
+
 class Stores:
     """Classifies stores. If an object that it needs cannot be read, the place is unknown."""
 

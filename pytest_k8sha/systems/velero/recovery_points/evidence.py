@@ -7,11 +7,13 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.commands import command
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.disaster_recovery.backup.coverage.creation import (
     awaiting_first_backup,
     is_imported,
     is_newer,
 )
+from pytest_k8sha.disaster_recovery.backup.coverage.obstacles import Obstacle
 from pytest_k8sha.disaster_recovery.backup.coverage.recency import Recency, recency
 from pytest_k8sha.disaster_recovery.backup.coverage.stores import stores_of
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import Coverage, State, Store
@@ -65,7 +67,13 @@ class BackupEvidence:
 
         kind = _RECORDS.get(method)
         if kind and self.objects.serves(GROUP, kind):
-            return self._by_copies(answer, kind)
+            answer = self._by_copies(answer, kind)
+            obstacle = self._broken_repositories.get(answer.claim.namespace)
+            return (
+                obstacle.applied_to(answer)
+                if obstacle and answer.state <= State.UNKNOWN
+                else answer
+            )
 
         if self._last is None or doubt_about(self._last, [answer.claim.namespace]):
             return replace(answer, last_success="")
@@ -99,6 +107,26 @@ class BackupEvidence:
         is_csi = method == TAKES_CSI_SNAPSHOTS
         snapshot_class = snapshot_class_of(self.objects, claim, self.schedule) if is_csi else ""
         return stores_of(self.objects).of_snapshot(claim, snapshot_class)
+
+    @cached_property
+    def _broken_repositories(self) -> dict[str, Obstacle]:
+        """By namespace. One that was left over from another uploader does not matter beside a ready one."""
+        location = self.template.get("storageLocation") or self.velero.default_location
+        repositories = self.velero.own(GROUP, "BackupRepository")
+        own = [
+            obj for obj in repositories if value_at(obj, "spec.backupStorageLocation") == location
+        ]
+
+        obstacles = {}
+        for namespace, found in grouped(
+            (obj["spec"].get("volumeNamespace"), obj) for obj in own
+        ).items():
+            if all(value_at(obj, "status.phase") == "NotReady" for obj in found):
+                name = f"BackupRepository {self.velero.namespace}/{name_of(found[0])}"
+                obstacles[namespace] = Obstacle(
+                    f"{name} is NotReady", f"correct what status.message of {name} reports"
+                )
+        return obstacles
 
     def _by_copies(self, answer: Coverage, kind: str) -> Coverage:
         claim = answer.claim

@@ -85,3 +85,8 @@ def best_answer(tools, objects, data=None, forbidden=()):
     (tool,) = tools
     answers = [by_store(answer, []) for answer in tool.coverage(ClusterObjects(cluster), [data])]
     return min(answers, key=lambda answer: answer.state)
+
+
+def egress_policy(port, age):
+    spec = {"podSelector": {}, "policyTypes": ["Egress"], "egress": [{"ports": [{"port": port}]}]}
+    return make("networking.k8s.io/v1/NetworkPolicy", spec=spec, age=age)

@@ -14,6 +14,7 @@ from tests.unit.systems.recovery_points.sample import (
     best_answer,
     claim,
     condition,
+    egress_policy,
     secret,
 )
 
@@ -144,3 +145,11 @@ def test_only_a_successful_restore_of_this_data_is_shown(snapshot_id, reason, ex
         answer([*GOOD, make("k8up.io/v1/Restore", spec=spec, status=status, age=60)]).last_restore
         == expected
     )
+
+
+@pytest.mark.parametrize(
+    ("port", "age", "state"),
+    [(53, 60, State.BLOCKED), (53, YEAR, State.UNKNOWN), (443, 60, State.COVERED)],
+)
+def test_a_policy_that_is_newer_than_the_last_success_can_block_the_upload(port, age, state):
+    assert answer([*GOOD, egress_policy(port, age)]).state is state

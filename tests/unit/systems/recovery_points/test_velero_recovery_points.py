@@ -231,3 +231,14 @@ def test_the_linter_reports_settings_that_prevent_the_requested_copy(template, i
 
     codes = [finding.code for finding in findings({"schedule.json": json.dumps(schedule)})]
     assert codes == (["no-volume-data"] if is_reported else [])
+
+
+@pytest.mark.parametrize(("namespace", "state"), [("shop", State.BLOCKED), ("blog", State.COVERED)])
+def test_the_repository_of_the_namespace_must_be_ready(namespace, state):
+    spec = {
+        "backupStorageLocation": "default",
+        "volumeNamespace": namespace,
+        "maintenanceFrequency": "1h",
+    }
+    repository = make(f"{API}/BackupRepository", spec=spec, status={"phase": "NotReady"})
+    assert answer([*installation(), *scheduled(FILES), files_of("data"), repository]).state is state

@@ -14,6 +14,7 @@ from tests.unit.systems.recovery_points.sample import (
     YEAR,
     best_answer,
     claim,
+    egress_policy,
     secret,
 )
 
@@ -148,3 +149,27 @@ def test_the_recovery_point_is_the_start_of_the_copy():
 def test_a_recreated_claim_is_not_in_the_last_copy():
     result = answer([source(), repository()], claim(age=60))
     assert (result.state, result.last_success) == (State.UNKNOWN, "")
+
+
+@pytest.mark.parametrize(
+    ("port", "age", "state"),
+    [(53, 60, State.BLOCKED), (53, YEAR, State.UNKNOWN), (443, 60, State.COVERED)],
+)
+def test_a_policy_that_is_newer_than_the_last_success_can_block_the_upload(port, age, state):
+    assert answer([source(), repository(), egress_policy(port, age)]).state is state
+
+
+@pytest.mark.parametrize(("name", "state"), [("disks", State.COVERED), ("gone", State.BLOCKED)])
+def test_the_snapshot_class_must_exist(name, state):
+    mover = {
+        "restic": {"repository": "repo", "copyMethod": "Snapshot", "volumeSnapshotClassName": name}
+    }
+    existing = make("snapshot.storage.k8s.io/v1/VolumeSnapshotClass", "disks")
+    assert answer([source(mover=mover), repository(), existing]).state is state
+
+
+def test_a_stopped_operator_makes_no_copies():
+    operator = make(
+        "apps/v1/Deployment", spec={"replicas": 0}, labels={"app.kubernetes.io/name": "volsync"}
+    )
+    assert answer([source(), repository(), operator]).state is State.BLOCKED
