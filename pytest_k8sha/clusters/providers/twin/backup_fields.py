@@ -14,6 +14,7 @@ from pytest_k8sha.core.kubernetes.objects import Object, group_of
 
 _FIELDS = {
     "velero.io/Backup": "status.expiration",
+    "velero.io/BackupRepository": "spec.backupStorageLocation spec.volumeNamespace",
     "velero.io/BackupStorageLocation": "spec.config.s3Url spec.config.storeEndpoint spec.config.region",
     "velero.io/DataDownload": "spec.sourceNamespace spec.targetVolume.pvc",
     "velero.io/DataUpload": "spec.sourceNamespace spec.sourcePVC",
@@ -27,7 +28,7 @@ _FIELDS = {
     "barmancloud.cnpg.io/ObjectStore": "spec.configuration.endpointURL",
     "volsync.backube/ReplicationSource": (
         "spec.sourcePVC spec.restic.repository spec.rclone.rcloneConfig spec.rsync.address spec.rsyncTLS.address "
-        "status.lastSyncDuration status.latestMoverStatus.result"
+        "spec.restic.copyMethod status.lastSyncDuration status.latestMoverStatus.result"
     ),
     "k8up.io/Schedule": (
         "spec.backup.schedule spec.backend.s3.endpoint spec.backend.rest.url spec.backup.backend.s3.endpoint "
