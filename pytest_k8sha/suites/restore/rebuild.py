@@ -67,11 +67,13 @@ def _of_cluster(code: str, what: str) -> Cause:
     ],
     reads=[*permissions.WORKLOADS, *permissions.ROUTES, "cronjobs.batch"],
     on_copy="configuration",
+    needs_cluster="the objects that are in no manifest",
 )
 def check_recreation(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
-    """An object passes if Flux or Argo CD applies it, if it has an owner, or if a recent Velero
+    """An object passes if Flux or Argo CD applies it, if an operator owns it, or if a recent Velero
     backup outside the cluster includes it. A Secret of External Secrets, Sealed Secrets or
-    cert-manager is judged by the object that generates it. The check covers:
+    cert-manager is judged by the object that generates it, and an operator's workload by its
+    owner. The check covers:
 
     - workloads, and the Secrets and ConfigMaps that they and Ingresses require;
     - the settings of Argo CD, and Applications and HelmReleases that were created by hand;

@@ -38,6 +38,7 @@ OWN = re.compile(r"(^|\.)(k8sha\.dev|example\.com|kwok\.x-k8s\.io|kind\.x-k8s\.i
 HOSTS = {
     "docker.io",
     "index.docker.io",
+    "ghcr.io",
     "quay.io",
     "go.etcd.io",
     "yaml.org",

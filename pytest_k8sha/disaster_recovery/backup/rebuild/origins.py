@@ -5,12 +5,12 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from enum import Enum, auto
-from functools import cached_property
+from functools import cache, cached_property
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 from pytest_k8sha.clusters.kube.changes import reconciled_by
 from pytest_k8sha.core.errors import NotEvaluated, RequestError
-from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, labels_of
+from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, group_of, labels_of
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.disaster_recovery.backup.coverage.objects import is_redacted
@@ -33,6 +33,9 @@ _INFRASTRUCTURE_CODE = re.compile(r"terraform|hashicorp|tofu|pulumi", re.IGNOREC
 _CONTROLLER = re.compile(r"operator|controller|manager$|reflector|replicator|certgen|agent|^pilot-")
 _NO_CREATOR = re.compile(r"kube-controller-manager|(argocd|kustomize|helm)-controller|keda.*")
 """Matches the field managers that write to the objects of others, or whose own objects have labels."""
+_OTHER_GENERATOR = re.compile(
+    r"(?!External|Sealed|Push)(\w+Secret|SecretProviderClass|OnePasswordItem|\w*User|\w*BucketClaim) (?P<namespace>.+)/"
+)
 
 
 class Answer(Enum):
@@ -56,6 +59,7 @@ class Origins:
     def __init__(self, objects: ClusterObjects) -> None:
         self.objects = objects
         self.configuration = objects.shared(Configuration)
+        self._by_uid = cache(self._list_by_uid)
         self.unread: dict[str, str] = {}
         self._declarations: list[Declaration] = []
         for system, support in support_for({group for group, _ in objects.kinds}):
@@ -104,6 +108,32 @@ class Origins:
                 return saved
         return declared
 
+    def of_workload(self, obj: Object) -> Origin:
+        """As `of`, but an operator's workload returns only if its owner does."""
+        ref = ObjectRef.of(obj)
+        owner = owner_of(obj)
+        if "spec" not in obj:
+            return Origin(Answer.UNKNOWN, "it could not be read")
+        if not owner or self.source_of(obj):
+            return self.of(ref, obj)
+
+        name = ObjectRef(owner["kind"], owner["name"], ref.namespace, owner["apiVersion"])
+        found = None
+        if str(name) not in self._applied:
+            found = self._by_uid(group_of(owner), owner["kind"]).get(owner["uid"])
+            if found is None:
+                return Origin(Answer.UNKNOWN, f"its owner {name} could not be read")
+            name = ObjectRef.of(found)
+
+        origin = self.of(name, found)
+        return Origin(origin.answer, f"it belongs to {name}: {origin.reason}")
+
+    @cached_property
+    def with_other_generators(self) -> set[str]:
+        """The namespaces with applied objects that seem to generate Secrets, and that no system reads."""
+        matches = map(_OTHER_GENERATOR.match, self._applied)
+        return {match["namespace"] for match in matches if match}
+
     def in_backup(self, ref: ObjectRef, labels: Mapping[str, str] | None) -> Origin:
         """Returns whether a recent backup outside the cluster includes an object."""
         origin = Origin(Answer.NO, "no recent backup outside the cluster includes it")
@@ -143,6 +173,12 @@ class Origins:
         if self.unread:
             reason += f" (the objects of {', '.join(self.unread)} could not be read)"
         return Origin(Answer.NO, reason)
+
+    def _list_by_uid(self, group: str, kind: str) -> dict[str, Object]:
+        try:
+            return {obj["metadata"]["uid"]: obj for obj in self.objects.list(group, kind)}
+        except (RequestError, NotEvaluated):
+            return {}
 
     @cached_property
     def _applied(self) -> dict[str, str]:

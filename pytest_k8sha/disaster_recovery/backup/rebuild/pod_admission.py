@@ -22,7 +22,7 @@ def findings(admission: Admission, pod: RecoveryPod) -> Iterator[Finding]:
     namespace = pod.subject.namespace
     if not admission.lookup.find("Namespace", namespace):
         yield Finding.skipped(pod.subject, f"the labels of namespace {namespace} are not known")
-        return
+        admission = _without_labels(admission, namespace)
 
     rules = _in_empty_namespace(admission, namespace)
     next_pod = _next_pod(rules, pod, pod.template)
@@ -92,6 +92,17 @@ def _in_empty_namespace(admission: Admission, namespace: str) -> Admission:
 
     # The model of the pod lacks fields that the API server requires, so a dry run would decide nothing.
     return replace(admission, lookup=Lookup(list_kind), dry_run=None)
+
+
+def _without_labels(admission: Admission, namespace: str) -> Admission:
+    """Returns the rules of a namespace that the manifests do not define: only its LimitRanges and quotas."""
+
+    def list_kind(_: str, kind: str) -> list[Object]:
+        if kind == "Namespace":
+            return [{"metadata": {"name": namespace}}]
+        return list(admission.lookup.by_name(kind, namespace).values())
+
+    return replace(admission, lookup=Lookup(list_kind))
 
 
 def _unused(quota: Object) -> Object:

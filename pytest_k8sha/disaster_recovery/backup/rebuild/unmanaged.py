@@ -60,10 +60,7 @@ def findings(
         if is_stopped or ref.namespace in tool_namespaces or not is_selected(ref.namespace):
             continue
 
-        if "spec" in obj:
-            judged[ref] = origins.of(ref, obj)
-        else:
-            judged[ref] = Origin(Answer.UNKNOWN, "it could not be read")
+        judged[ref] = origins.of_workload(obj)
 
         # The finding of a workload stands for its configuration too.
         if judged[ref].answer is not Answer.NO:
@@ -136,7 +133,7 @@ def _may_be_generated(
         source = origins.source_of(obj) or managed_by(obj)
         return not source or source in origins.listing_sources
 
-    if not all(map(lists_its_objects, users)):
+    if ref.namespace in origins.with_other_generators or not all(map(lists_its_objects, users)):
         return True
 
     # Operators and charts name a Secret after their database, as in orders-app.

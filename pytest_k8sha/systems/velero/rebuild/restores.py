@@ -70,7 +70,12 @@ def _templates(source: RecoveryInput) -> dict[Installation, list[Object]]:
 
 def settings(source: RecoveryInput) -> Iterator[Finding]:
     """Finds a server that would not find its own Deployment, from which it takes the image of the restore helper."""
-    for velero in _templates(source):
+    if source.cluster is None:
+        return
+
+    locations = source.list(GROUP, "BackupStorageLocation")
+    for namespace in sorted({obj["metadata"]["namespace"] for obj in locations}):
+        velero = Installation(source.cluster, namespace)
         names = set(map(name_of, velero.own("apps", "Deployment")))
         if velero.version >= (1, 16) and "velero" not in names:
             yield Finding.failed(

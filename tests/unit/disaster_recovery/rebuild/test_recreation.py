@@ -134,6 +134,21 @@ def test_the_workloads_of_teams_beside_a_platform_from_terraform_are_named():
     assert failures(*platform, *workload("team/api")) == {expected}
 
 
+@pytest.mark.parametrize(("labels", "is_named"), [({}, True), (FLUX, False)])
+def test_the_workload_of_an_operator_is_judged_by_its_owner(labels, is_named):
+    broker = resource("Broker.example.com", "shop/queue", labels=labels, uid="1")
+    queue = workload("shop/queue")
+    owner = {"apiVersion": "example.com/v1", "kind": "Broker", "name": "queue", "uid": "1"}
+    queue[0]["metadata"]["ownerReferences"] = [owner]
+
+    assert bool(failures(*WEB, broker, *queue)) is is_named
+
+
+def test_an_unreadable_secret_beside_an_unknown_generator_is_not_reported():
+    sync = kustomization("shop_smtp_secrets.hashicorp.com_VaultStaticSecret")
+    assert not failures(*WEB, sync, forbidden="Secret")
+
+
 def test_a_cluster_without_any_visible_source_is_not_evaluated():
     assert not sample.findings(check_recreation, *workload("team/api"))
 

@@ -70,6 +70,8 @@ NEEDS_A_CLUSTER = {
     "the setting is written on purpose, and matters only for what runs": [
         "flux/flux-suspended",
         "mesh-objects/istio-permissive",
+        "rebuild/recovers-from-old-archive",
+        "rebuild/recreated-with-initdb",
         "storage/cnpg-schedule-suspended",
     ],
     "it depends on which namespaces belong to other tenants": ["tenancy/open-*"],
