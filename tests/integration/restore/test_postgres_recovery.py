@@ -255,7 +255,7 @@ def damage(backup, mutant):
             backup.delete("/00000002")
             backup.entry |= {
                 "never_idle": True,
-                "max_age": clock.epoch() - production.before_last_order,
+                "max_age": int(clock.epoch() - production.before_last_order),
             }
         case "pg-wal-never-archived":
             backup.delete("/0000000")
@@ -321,6 +321,55 @@ def test_wrong_credentials_are_not_a_failed_backup(backup, store, monkeypatch):
     use_credentials(monkeypatch, store.credentials(secret="outdated"))
 
     assert_verdict(backup.check(), Verdict.INCONCLUSIVE)
+
+
+@both_tools
+def test_a_truncated_wal_file_is_not_an_error_of_the_store(backup, store, production):
+    (key,) = backup.keys(production.middle)
+    store.put(key, store.get(key)[:100])
+
+    assert detection.codes(backup.check()) == ["wal-damaged"]
+
+
+@pytest.fixture(scope="module")
+def idle_since(store):
+    """Backs up a database with the defaults of initdb, to which nothing is written afterwards."""
+    with closing(Primary(store, "idle")) as primary:
+        primary.create()
+        primary.sql("CREATE TABLE notes AS SELECT 'original note' AS note")
+        primary.start_archiving()
+        primary.back_up()
+        return clock.wall()
+
+
+@pytest.fixture
+def idle_backup(backup, idle_since):
+    backup.copy("idle", secrets.token_hex(4))
+    del backup.entry["query"]
+    return backup
+
+
+def test_an_idle_database_passes_with_a_recent_base_backup(idle_backup):
+    assert_verdict(idle_backup.check(), Verdict.PASSED)
+
+
+@pytest.mark.parametrize("tool", ["barman"])
+def test_an_idle_database_cannot_be_recovered_to_the_end_of_its_backup(idle_backup, idle_since):
+    """https://github.com/cloudnative-pg/cloudnative-pg/issues/5571"""
+    idle_backup.entry["target_time"] = idle_since.isoformat()
+
+    assert detection.codes(idle_backup.check()) == ["target-not-reached"]
+
+
+@pytest.mark.parametrize("tool", ["barman"])
+def test_a_changed_value_fails_without_data_checksums(idle_backup, store):
+    """Barman ignores the CRC of the gzip file, and pg_amcheck accepts the row."""
+    (key,) = idle_backup.keys("data.tar")
+    trailer = store.get(key)[-8:]
+    idle_backup.edit("data.tar", lambda tar: tar.replace(b"original note", b"modified note"))
+    store.put(key, store.get(key)[:-8] + trailer)
+
+    assert detection.codes(idle_backup.check()) == ["base-backup-damaged"]
 
 
 def test_a_false_query_fails(backup):

@@ -44,6 +44,9 @@ _DAMAGE = {
 }
 """What an exit code says about a file in the repository."""
 
+_READ_ERROR = 42
+"""The exit code of `archive-get` for both a denied request and a corrupt file."""
+
 _CHECK_ACCESS = "check the repository's address, credentials and cipher passphrase"
 
 
@@ -56,6 +59,7 @@ class PgBackRest:
         self._workspace = workspace
         self._env = _environment(plan, workspace)
         self._catalog: dict[str, dict[str, Any]] = {}
+        self._wal_paths: dict[str, str] = {}
 
     def base_backups(self) -> list[BaseBackup]:
         (stanza,) = self._json("info")
@@ -92,6 +96,7 @@ class PgBackRest:
             match = WAL_OBJECT.fullmatch(posixpath.basename(path))
             if match and entry["type"] == "file":
                 uploaded[match["name"]] = float(entry["time"])
+                self._wal_paths[match["name"]] = f"{folder}/{path}"
         return uploaded
 
     def unpack(self, backup: BaseBackup) -> None:
@@ -115,14 +120,25 @@ class PgBackRest:
 
     def fetch_wal(self, name: str, destination: Path) -> None:
         result = self._run("archive-get", name, str(destination))
+        if result.code == _READ_ERROR and self._is_delivered(self._wal_paths[name]):
+            # The store may have been unavailable only during the first attempt.
+            result = self._run("archive-get", name, str(destination))
+            if result.code == _READ_ERROR:
+                raise DefectiveBackup(Defect.WAL_DAMAGED, f"WAL file {name} cannot be unpacked")
+
         if result.code:
             raise _error(result, Defect.WAL_DAMAGED, f"WAL file {name}")
+
+    def _is_delivered(self, path: str) -> bool:
+        return self._run("repo-get", "--raw", path).code == 0
 
     def _json(self, *arguments: str) -> Any:
         result = self._run("--output=json", *arguments)
         if result.code:
             raise Inconclusive(describe_exit("pgbackrest", result), remedy=_CHECK_ACCESS)
-        return json.loads(result.stdout)
+
+        # A warning about an option that this version does not know may precede the document.
+        return json.loads(result.stdout.strip().rpartition("\n")[2])
 
     def _run(self, *arguments: str) -> Completed:
         options = commands.options(stanza=self._plan.stanza, repo=self._plan.repo)

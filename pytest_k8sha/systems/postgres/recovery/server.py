@@ -211,6 +211,9 @@ class TemporaryServer:
             "max_locks_per_transaction": str(control.max_locks_per_transaction),
             "shared_preload_libraries": ",".join(self._plan.preload),
         }
+        if self.major_version > OLDEST_VERSION:
+            # With it, the server would request segments that it never replays.
+            settings["recovery_prefetch"] = "off"
         if self._plan.target_time:
             settings["recovery_target_time"] = self._plan.target_time.isoformat(sep=" ")
 

@@ -86,6 +86,7 @@ def require_program(name: str, package: str) -> None:
 
 def describe_exit(program: str, result: processes.Completed) -> str:
     """Says how a program failed, without the keys or data that its output may have."""
-    message = redact_text(result.stderr.strip().partition("\n")[0])
+    lines = [line for line in result.stderr.splitlines() if line and "WARN" not in line]
+    message = redact_text(lines[0]) if lines else ""
     summary = f"{program} exited with code {result.code}"
     return f"{summary} ({message})" if message else summary
