@@ -386,7 +386,7 @@ class Session:
     @cached_property
     def primaries(self) -> dict[str, str]:
         """The primary of each cluster that is declared as a standby."""
-        from pytest_k8sha.disaster_recovery.multicluster import declared_standbys
+        from pytest_k8sha.disaster_recovery.failover import declared_standbys
 
         options = self.config.option.k8sha_standby
         plan = self.whole_fleet.failover or self.failover_plan

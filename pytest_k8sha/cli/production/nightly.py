@@ -313,7 +313,7 @@ def _observer(
 ) -> tuple[list[str], Observer]:
     """Returns the cluster names, and the function that runs pytest on one cluster."""
     from pytest_k8sha.clusters.providers.registry import Registry
-    from pytest_k8sha.disaster_recovery.multicluster import declared_standbys
+    from pytest_k8sha.disaster_recovery.failover import declared_standbys
     from pytest_k8sha.rules.tenancy.models.registry import Models
 
     if not clusters and fleet is None:

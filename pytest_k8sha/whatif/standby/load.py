@@ -78,7 +78,7 @@ def _check_limits(
 
         # AVL-USE reports a container that is already at the same limit in the primary.
         needed = max(moved[name])
-        if name in primary_limits and primary_limits[name] <= min(limit, needed):
+        if name in primary_limits and float(primary_limits[name]) <= min(float(limit), needed):
             continue
 
         if resource == "cpu":

@@ -20,7 +20,8 @@ from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.core.kubernetes.well_known_labels import REGION, ZONE
 from pytest_k8sha.core.text import plural_of
-from pytest_k8sha.disaster_recovery.multicluster import declared_standbys, standbys
+from pytest_k8sha.disaster_recovery.failover import declared_standbys
+from pytest_k8sha.disaster_recovery.multicluster import standbys
 from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
 from pytest_k8sha.whatif.admission import Admission
 from pytest_k8sha.whatif.replicas import Source
