@@ -11,10 +11,10 @@ from pytest_k8sha.core.tables import aligned_table
 from pytest_k8sha.core.text import one_line, printable
 from pytest_k8sha.reports.dependencies.text import POSSIBLE
 from pytest_k8sha.reports.labels import listed, plural
-from pytest_k8sha.reports.recovery.standby import standby_answers
 from pytest_k8sha.reports.screen import COLUMNS, ScreenSection, wrap
 from pytest_k8sha.reports.whatif.answer import Sentence, answers, loses_cluster
 from pytest_k8sha.reports.whatif.heat_map import VERDICT_STATES, Column, Grid, HeatMap
+from pytest_k8sha.whatif.selection import STANDBY_REHEARSAL
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import ReportModel
@@ -38,7 +38,8 @@ _HEADING_WIDTH = 14
 def parts(model: ReportModel, priority: int, arguments: str = "") -> Iterator[ScreenSection]:
     """Yields the sentences, the heat map and the gaps of each cluster. The shortest versions have ``priority``.
     ``arguments`` is added to each suggested command."""
-    if loses_cluster(model) and not standby_answers(model):
+    verdicts = {result.verdict for result in model.results if result.check == STANDBY_REHEARSAL}
+    if loses_cluster(model) and verdicts == {Verdict.NOT_EVALUATED}:
         yield _growing([wrap(_NO_STANDBY)], priority)
 
     for answer in answers(model):

@@ -97,9 +97,7 @@ def _check_references(
     for rule in (required_objects.objects, required_objects.secrets):
         for finding in rule(standby.lookup, pod):
             if finding.code.startswith(("missing-object", "missing-key")):
-                # The rule's remedy is about an object that a running pod has lost.
-                remedy = f"create the missing object or key in namespace {pod.namespace}"
-                scale_up.fail(finding.code, finding.seen, remedy)
+                scale_up.fail(finding.code, finding.seen, _creation(finding.code))
             elif not finding.is_passed:
                 scale_up.findings.append(finding)
 
@@ -109,6 +107,13 @@ def _check_references(
         name = finding.code.partition(":")[2]
         if finding.is_failed and primary.lookup.find("Secret", name, pod.namespace):
             scale_up.fail(finding.code, finding.seen, f"create Secret {pod.namespace}/{name}")
+
+
+def _creation(code: str) -> str:
+    """Returns the remedy for ``CAUSE:KIND/NAME[:KEYS]``. That of the rule is about what a running pod has lost."""
+    _, reference, *keys = code.split(":")
+    name = reference.replace("/", " ")
+    return f"add the key {keys[0]} to {name}" if keys else f"create {name}"
 
 
 def _add_pods(scale_up: ScaleUp, claims: NewClaims, source: Source) -> None:
