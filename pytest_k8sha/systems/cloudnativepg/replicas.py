@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.disaster_recovery.multicluster.replicas.model import (
@@ -45,7 +46,7 @@ def _read(objects: ClusterObjects) -> Iterator[DeclaredDatabase]:
             objects.cluster.name,
             _NAME,
             database,
-            list(_passwords(database, external)),
+            [replace(ref, is_read_by_operator=True) for ref in _passwords(database, external)],
             is_replica=is_replica(database),
             source=" ".join(filter(None, sources)),
             aliases=_aliases(database),

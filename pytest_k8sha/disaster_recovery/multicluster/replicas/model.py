@@ -26,6 +26,8 @@ class PasswordRef:
     """Whether the key need not exist."""
     is_file: bool = False
     """Whether it is read from a file, whose final line break is no part of it."""
+    is_read_by_operator: bool = False
+    """Whether no pod template refers to it, so that no other check notices if it is missing."""
     is_local: bool = False
     """Whether a replica can have a password of its own here."""
     doubt: str = ""

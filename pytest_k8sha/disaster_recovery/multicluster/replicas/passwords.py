@@ -120,6 +120,9 @@ class PasswordComparison:
         actual = self.secrets.value(self.replica, ref)
         if actual == expected:
             yield Finding.passed(subject, f"as for {self.source}", about=self.replica.obj)
+        elif actual is None and not ref.is_read_by_operator:
+            # The checks of workloads report that its pods cannot start.
+            raise NotEvaluated(f"{_place(self.replica, ref)} does not exist")
         elif actual is None:
             seen = f"does not exist, but {self.source} has this account"
             yield self._failed(subject, "missing-login", ref, original, seen)

@@ -222,3 +222,21 @@ def test_a_client_with_its_own_copy_of_the_password(in_east, in_west, expected):
 
     assert results(east, west) == ["passed", *expected]
     assert "token" not in west.secrets_read
+
+
+def test_a_missing_secret_of_a_pod_is_left_to_the_checks_of_workloads():
+    east = ListedCluster(
+        "east", workload("postgres", {"POSTGRES_PASSWORD": "db"}), secret("db", "a")
+    )
+    replica = workload("postgres", {"POSTGRES_PASSWORD": "db"}, PRIMARY_HOST="db.example")
+
+    assert results(east, ListedCluster("west", replica)) == ["not evaluated"]
+
+
+def test_a_missing_secret_that_only_the_promotion_reads_is_reported():
+    bootstrap = {"recovery": {"secret": {"name": "owner"}}}
+    west = cloudnativepg("west", "a", replica={"enabled": True}, bootstrap=bootstrap)
+
+    (finding,) = findings(cloudnativepg("east", "a"), west)
+
+    assert finding.code == "missing-login"
