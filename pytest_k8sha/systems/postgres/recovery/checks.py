@@ -43,9 +43,9 @@ def check_recovery(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
     """For each backup under `postgres` in the restore plan, barman-cloud or pgBackRest restores the
     newest base backup on this machine. PostgreSQL must then replay the archive to its end, or to
     `target_time`. The data must pass `pg_amcheck`, the plan's `query` and, if it has data checksums,
-    `pg_checksums`. Without those, a gzip backup of Barman is read a second time to verify its CRC,
-    and a changed value in an uncompressed one goes unnoticed. Neither tool writes the manifest that
-    `pg_verifybackup` needs.
+    `pg_checksums`. Barman ignores the CRC of a gzip backup, so that is downloaded a second time. In
+    an uncompressed one without data checksums, a changed value goes unnoticed. Neither tool writes
+    the manifest that `pg_verifybackup` needs.
 
     The RPO is the age of the last recovered commit, or of the base backup if that is newer. Above
     `max_age`, the result is inconclusive, because an idle database archives nothing. It fails with

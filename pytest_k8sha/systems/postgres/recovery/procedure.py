@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -97,10 +99,9 @@ class PostgresRecovery:
             self._replay(feed, process)
             self.duration = clock.now() - started
 
-            if not control.has_checksums:  # nothing else would notice a changed value
-                archive.verify(backup)
-            self.recovered_to = max(base_time, integrity.last_commit(server) or 0.0)
-            self._check_data(server, process, workspace)
+            with _verifying(archive, backup, workspace):
+                self.recovered_to = max(base_time, integrity.last_commit(server) or 0.0)
+                self._check_data(server, process, workspace)
 
     def _open_archive(self, workspace: Workspace) -> BackupArchive:
         if self.plan.pgbackrest:
@@ -162,3 +163,19 @@ class PostgresRecovery:
             server.shut_down(process)
             integrity.check_pages(server)
             self.checked_by.append("pg_checksums")
+
+
+@contextmanager
+def _verifying(archive: BackupArchive, backup: BaseBackup, workspace: Workspace) -> Iterator[None]:
+    """Verifies the stored files during the last step of a recovery. Page checksums do not cover all files."""
+    with ThreadPoolExecutor(1) as pool, ExitStack() as stack:
+        stack.callback(workspace.cancel)  # otherwise Ctrl-C would wait for the download
+        verification = pool.submit(archive.verify, backup)
+        try:
+            yield
+        except (DefectiveBackup, Inconclusive):
+            # A damaged file is the cause of what the step has found.
+            with suppress(Inconclusive):
+                verification.result()
+            raise
+        verification.result()

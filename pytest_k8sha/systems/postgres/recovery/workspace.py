@@ -56,6 +56,10 @@ class Workspace:
             problem = f"{self.folder.parent} has less than {_RESERVE // _MIB} MiB free"
             raise Inconclusive(problem, remedy=_LARGER_DISK)
 
+    def cancel(self) -> None:
+        """Stops the work of other threads at their next call of `check_limits`."""
+        self._deadline = clock.Deadline(0)
+
     def run(
         self, argv: Sequence[str | Path], env: Mapping[str, str], cwd: Path | None = None
     ) -> processes.Completed:
