@@ -172,7 +172,7 @@ def _stays(owner: Object, workload_policy: Object) -> bool:
     if value_at(workload_policy, "spec.failover.application") is None:
         return False
 
-    groups = value_at(owner, "spec.placement.clusterAffinities") or ()
+    groups = value_at(owner, "spec.placement.clusterAffinities") or []
     if len(groups) > 1:
         first = set(groups[0].get("clusterNames") or ())
         if not destinations or not destinations <= first:
