@@ -123,7 +123,8 @@ def _list_all(lists: Snapshot, kind: Kind) -> Summaries:
     if _is_kept_whole(kind):
         return Summaries(lists.list(*key), lists.listed_at[key])
 
-    cached = lists.list(*key) if kind.qualified in _read_for_restores() else lists.cached(*key)
+    is_read_again = not _read_for_restores().isdisjoint({kind.qualified, f"*.{kind.group}"})
+    cached = lists.list(*key) if is_read_again else lists.cached(*key)
     if cached is not None:
         return Summaries([summarize(obj, *key) for obj in cached], lists.listed_at[key])
 

@@ -1,7 +1,7 @@
 system: CloudNativePG
 source: https://github.com/cloudnative-pg/cloudnative-pg
 versions: [v1.22.0, v1.30.0]
-groups: [cnpg.io]
+groups: [cnpg.io, cloudnative-pg.io]
 page: databases.md
 read: pods by their labels, the servers by `psql` in them, and Cluster, Backup, ScheduledBackup and ObjectStore
 levels: [state, behaviour]

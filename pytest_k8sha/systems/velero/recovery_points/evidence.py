@@ -179,7 +179,8 @@ class BackupEvidence:
         return replace(answer, state=State.NO_DATA, reason=reason, remedy=remedy)
 
     def _has_changed_since(self, backup: Object) -> bool:
-        """Whether the template has a selection or method that a Backup lacks. Velero adds exclusions of its own."""
+        """Whether the template has a selection or method that a Backup lacks."""
+        # Exclusions are not compared, because Velero adds its own to each Backup.
         spec = backup.get("spec") or {}
         settings = {
             key: value

@@ -29,16 +29,10 @@ def store_of(velero: Installation, spec: Object) -> Store:
     stores = stores_of(velero.objects)
     endpoint = config.get("s3Url") or config.get("storeEndpoint")
     if endpoint:
-        return (
-            unknown
-            if is_redacted(endpoint.partition("://")[0])
-            else stores.at_address(endpoint, velero.namespace, region)
-        )
+        return stores.at_address(endpoint, velero.namespace, region)
     if str(settings.get("provider")).removeprefix("velero.io/") not in _CLOUD_PROVIDERS:
         return unknown
 
     bucket = value_at(settings, "objectStorage.bucket")
     is_named = bucket and not is_redacted(bucket)
-    return stores.in_cloud(
-        f"bucket {bucket}" if is_named else f"the bucket of {unknown.description}", region
-    )
+    return stores.in_cloud(f"bucket {bucket}" if is_named else unknown.description, region)
