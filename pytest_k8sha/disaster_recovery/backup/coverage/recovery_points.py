@@ -78,7 +78,8 @@ def recovery_points(
     stores = {answer.store for answer in answers.values() if answer.store}
     receiving = {key for store in stores for key in store.claims}
 
-    with_data = [c for c in claims if c.is_bound or c.workload or c in answers]
+    # An unbound claim has no data yet.
+    with_data = [c for c in claims if c.is_bound or not c.is_real or c in answers]
     for own_claims in grouped((_row_key(claim), claim) for claim in with_data).values():
         first = own_claims[0]
         own = [answers.get(claim) or _without_answer(objects, claim) for claim in own_claims]
