@@ -1,7 +1,7 @@
 system: Argo CD and Flux
 source: https://argo-cd.readthedocs.io/en/stable/user-guide/resource_tracking/
 versions: []
-groups: [argoproj.io, toolkit.fluxcd.io]
+groups: [argoproj.io, toolkit.fluxcd.io, fluxcd.controlplane.io]
 page: multi-cluster.md
 read: the labels and annotations by which they track objects, which are not drift; the options that decide what they prune, skip and recreate
 ran: Argo CD v3.4.3; modified builds of Flux v1.8.5 and v1.9.5, without helm-controller

@@ -261,7 +261,7 @@ def rig(local_cluster: KeptCluster, tmp_path_factory: pytest.TempPathFactory) ->
     with example_system.installed(folder / "site"), ExitStack() as stack:
         created = admin.apply(crds)
         for crd in created:
-            stack.callback(definitions.delete, crd["metadata"]["name"])
+            stack.callback(definitions.delete, crd["metadata"]["name"], missing_ok=True)
         admin.await_kinds(created)
         yield Rig(admin, {suite: reader(admin, suite, folder, stack) for suite in SUITES.values()})
 

@@ -106,9 +106,8 @@ def _changes_only_objects(mutant):
 def _crds_of(system):
     """Returns the CRDs of a system, and those of other systems in the same API groups."""
     groups = {crd["spec"]["group"] for crd in _own_crds(system)}
-    return [
-        crd for other in systems() for crd in _own_crds(other) if crd["spec"]["group"] in groups
-    ]
+    by_name = {crd["metadata"]["name"]: crd for other in systems() for crd in _own_crds(other)}
+    return [crd for crd in by_name.values() if crd["spec"]["group"] in groups]
 
 
 @cache

@@ -32,11 +32,11 @@ _TOOLS = {
 }
 _NAMESPACES = ("default", "kube-system", "kube-public", "kube-node-lease", "flux-system")
 _PREREQUISITE_GROUPS = (
-    "fluxcd.io",
+    "toolkit.fluxcd.io",
     "fluxcd.controlplane.io",
     "cilium.io",
     "projectcalico.org",
-    "tigera.io",
+    "operator.tigera.io",
 )
 """Flux and the network plugin run before the first sync, even if it later manages them."""
 _PLATFORM_GROUPS = ("gateway.networking.k8s.io", "snapshot.storage.k8s.io")

@@ -6,6 +6,7 @@ It reads the generators ``list``, ``git``, ``clusters`` and ``matrix``, and expr
 from __future__ import annotations
 
 import re
+from collections import ChainMap
 from collections.abc import Iterator
 from fnmatch import fnmatchcase
 from itertools import product
@@ -40,8 +41,8 @@ def _generate(generator: Object, top: Path) -> list[Parameters]:
     elif "git" in generator:
         generated = list(_from_git(generator["git"], top))
     elif "matrix" in generator:
-        first, second = (_generate(each, top) for each in generator["matrix"]["generators"])
-        generated = [left | right for left, right in product(first, second)]
+        factors = [_generate(each, top) for each in generator["matrix"]["generators"]]
+        generated = [dict(ChainMap(*combination)) for combination in product(*factors)]
     elif "clusters" in generator:
         # One cluster stands for all that the generator selects.
         name = "selected-cluster" if (generator["clusters"] or {}).get("selector") else "in-cluster"

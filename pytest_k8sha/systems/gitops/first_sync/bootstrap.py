@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.rules.lint.engine import source
 from pytest_k8sha.rules.lint.sources.unrendered import real_path, text_of
 from pytest_k8sha.systems.gitops.first_sync import packages
-from pytest_k8sha.systems.gitops.first_sync.model import CRD, RemotePackage
+from pytest_k8sha.systems.gitops.first_sync.model import CRD, HELM_RELEASE, RemotePackage
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -45,12 +45,18 @@ class BootstrapFiles:
         is_of_operator = key.kind == CRD or key.name == key.group
         names = {key.group, *packages.names_for(key.group)} if is_of_operator else {key.name}
         for provider in need.providers:
-            if is_of_operator:
-                names.add(provider.step.sync.key.name)
+            sync = provider.step.sync
+            if is_of_operator and sync.resource.kind == HELM_RELEASE:
+                names.add(sync.key.name)
             if isinstance(provider.origin, RemotePackage):
                 names.add(provider.origin.name)
             elif len(provider.origin.files) == 1:
                 names.add("/".join(provider.origin.files[0].parts[-2:]))
+
+            # The name of a single folder, such as apps, is too common a word.
+            path = str(sync.setting("path") or sync.setting("source.path") or "").strip("./")
+            if "/" in path or "crd" in path:
+                names.add(path)
         return names - {""}
 
     @cached_property

@@ -12,14 +12,13 @@ from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.systems.gitops.deployment_tools import flux_ignores
 from pytest_k8sha.systems.gitops.first_sync import packages
 from pytest_k8sha.systems.gitops.first_sync.graph import Provider
-from pytest_k8sha.systems.gitops.first_sync.model import CRD, namespace_key
+from pytest_k8sha.systems.gitops.first_sync.model import CRD, SOURCE_GROUP, namespace_key
 
 if TYPE_CHECKING:
     from pytest_k8sha.systems.gitops.first_sync.graph import Step
     from pytest_k8sha.systems.gitops.first_sync.model import Key, Resource, Sync
     from pytest_k8sha.systems.gitops.first_sync.needs import SyncPlan
 
-SOURCE_GROUP = "source.toolkit.fluxcd.io"
 _HOOK = "helm.sh/hook"
 _DRY_RUN = "Flux applies the objects of a Kustomization only after all of them pass a dry run"
 

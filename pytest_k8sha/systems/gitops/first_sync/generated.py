@@ -11,7 +11,7 @@ from pytest_k8sha.systems.gitops.first_sync.model import Key, Resource
 _EXTERNAL_SECRET = ("external-secrets.io", "ExternalSecret")
 _CERTIFICATE = ("cert-manager.io", "Certificate")
 _DATABASE = ("postgresql.cnpg.io", "Cluster")
-_STORES = (("external-secrets.io", "SecretStore"), ("external-secrets.io", "ClusterSecretStore"))
+STORES = (("external-secrets.io", "SecretStore"), ("external-secrets.io", "ClusterSecretStore"))
 _ISSUERS = (("cert-manager.io", "Issuer"), ("cert-manager.io", "ClusterIssuer"))
 
 _SECRET_NAMES = {
@@ -27,7 +27,7 @@ _SOURCES = {
 }
 """The field that refers to the source of the data, with its default kind."""
 
-WITH_SETTINGS = (*_SOURCES, _DATABASE, *_STORES, *_ISSUERS)
+WITH_SETTINGS = (*_SOURCES, _DATABASE, *STORES, *_ISSUERS)
 """The kinds of which more than the name matters."""
 KINDS = {*_SECRET_NAMES, *WITH_SETTINGS}
 
@@ -51,7 +51,7 @@ def inputs_of(resource: Resource) -> Iterator[Key]:
         group = resource.text(f"{path}.group") or key.group
         kind = resource.text(f"{path}.kind") or default_kind
         yield Key.of(group, kind, key.namespace, resource.text(f"{path}.name"))
-    elif resource.kind in _STORES:
+    elif resource.kind in STORES:
         for secret in secret_selectors(value_at(resource.obj, "spec.provider"), key.namespace):
             yield Key("", "Secret", secret.namespace, str(secret.name))
     elif resource.text("spec.ca.secretName"):

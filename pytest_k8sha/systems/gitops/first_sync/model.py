@@ -19,6 +19,7 @@ HELM_RELEASE = ("helm.toolkit.fluxcd.io", "HelmRelease")
 APPLICATION = ("argoproj.io", "Application")
 APPLICATION_SET = ("argoproj.io", "ApplicationSet")
 SYNC_KINDS = (KUSTOMIZATION, HELM_RELEASE, APPLICATION, APPLICATION_SET)
+SOURCE_GROUP = "source.toolkit.fluxcd.io"
 CRD = "CustomResourceDefinition"
 
 MALFORMED = (AttributeError, LookupError, TypeError, ValueError)

@@ -15,6 +15,7 @@ from pytest_k8sha.rules.workloads.pod_specs.pod_references import references
 from pytest_k8sha.systems.gitops.first_sync import generated
 from pytest_k8sha.systems.gitops.first_sync.graph import Graph, Need, Provider, Step, awaited
 from pytest_k8sha.systems.gitops.first_sync.model import (
+    SOURCE_GROUP,
     SYNC_KINDS,
     Key,
     definition_key,
@@ -91,9 +92,7 @@ class SyncPlan(Graph):
             self.provide(provided, Provider(healthy, resource, resource.doubt))
 
         for needed in _needed(resource):
-            is_default = needed.name == _DEFAULT_CLASS
-            doubt = "a new cluster may have a default class of its own" if is_default else ""
-            self.require(healthy, needed, resource, resource.doubt or doubt)
+            self.require(healthy, needed, resource, _doubt(resource, needed))
             if needed.kind == CLAIM:
                 self.provide(needed._replace(kind=CONSUMER), Provider(applied, resource))
 
@@ -192,6 +191,8 @@ def _needed(resource: Resource) -> Iterator[Key]:
     key = resource.key
     if key.kind == CLAIM:
         yield from _storage_classes(obj)
+    if key.group == SOURCE_GROUP and resource.text("spec.secretRef.name"):
+        yield Key("", "Secret", key.namespace, resource.text("spec.secretRef.name"))
     if resource.kind in generated.KINDS:
         yield operator_key(key.group)
         yield from generated.inputs_of(resource)
@@ -206,6 +207,17 @@ def _needed(resource: Resource) -> Iterator[Key]:
             yield Key.of(_GROUPS.get(kind, ""), kind, key.namespace, name)
     for template in value_at(obj, "spec.volumeClaimTemplates") or ():
         yield from _storage_classes(template)
+
+
+def _doubt(resource: Resource, needed: Key) -> str:
+    """Returns why a resource may not have to wait for the sync that provides an object."""
+    if needed.name == _DEFAULT_CLASS:
+        return "a new cluster may have a default class of its own"
+
+    logs_in = resource.kind in generated.STORES or resource.key.group == SOURCE_GROUP
+    if logs_in and needed.kind == "Secret":
+        return "such credentials are often created by hand before the first sync"
+    return resource.doubt
 
 
 def _storage_classes(claim: Object) -> Iterator[Key]:

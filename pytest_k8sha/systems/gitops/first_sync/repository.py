@@ -321,15 +321,14 @@ class EntryPoint:
         return merged_values(layers, folder)
 
     def _read_application_set(self, sync: Sync) -> None:
-        spec = sync.resource.obj["spec"]
+        """Adds the Applications that the files determine. The linter lists every set as not checked."""
+        spec = sync.resource.obj.get("spec") or {}
         doubt = f"{sync.key} patches its template" if overrides_template(spec) else ""
         for obj in application_sets.applications(spec, self.top):
-            obj["metadata"]["namespace"] = sync.key.namespace
-            if "{{" not in str(value_at(obj, "metadata.name")):
+            name = value_at(obj, "metadata.name")
+            if name and "{{" not in name:
+                obj["metadata"]["namespace"] = sync.key.namespace
                 sync.resources.append(Resource(obj, doubt=doubt, files=sync.resource.files))
-
-        if not sync.resources:
-            self._unknown[str(sync.key)] = "its Applications cannot be generated from the files"
 
 
 def _is_included(resource: Resource, folder: Path, directory: Object) -> bool:

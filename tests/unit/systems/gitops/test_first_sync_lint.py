@@ -320,3 +320,24 @@ def test_the_credentials_of_a_source_are_not_shown():
 
     (finding,) = (each for each in result.findings if each.rule.id == "LNT-125")
     assert "hunter2" not in finding.message + finding.remedy
+
+
+def test_a_store_that_renews_its_own_credentials_is_not_broken():
+    provider = {"vault": {"auth": {"tokenSecretRef": {"name": "login", "key": "token"}}}}
+    store = make("external-secrets.io/v1", "SecretStore", "vault", provider=provider)
+    secret = make(
+        "external-secrets.io/v1", "ExternalSecret", "login", secretStoreRef={"name": "vault"}
+    )
+    assert lint(cluster=[kustomization("apps")], apps=[store, secret]) == [
+        "warning apps object-too-late:apps"
+    ]
+
+
+def test_a_source_needs_its_credentials():
+    source = make(
+        "source.toolkit.fluxcd.io/v1", "HelmRepository", "charts", secretRef={"name": "login"}
+    )
+    cluster = [kustomization("apps", wait=True), kustomization("base", "apps")]
+    assert lint(cluster=cluster, apps=[source], base=[SECRET]) == [
+        "warning apps object-too-late:base"
+    ]
