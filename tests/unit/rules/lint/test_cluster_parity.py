@@ -38,6 +38,7 @@ OTHER_RULE = {
 """The rule that reports the mistakes of a check in manifests, where it may have cause codes of its own."""
 
 NEEDS_A_CLUSTER = {
+    "it reads the inventories in the status; LNT-125 reads the repository": ["*/first-sync-*"],
     "an object that the manifests lack may exist in the cluster": [
         "restarts/*-deleted",
         "availability/ingress-service-missing",
