@@ -84,24 +84,25 @@ class BarmanBucket:
 
     @contextmanager
     def _open(self, key: str, **query: str) -> Iterator[Any]:
-        with self._store_errors():
+        with self._store_errors(key):
             response = self._client.get_object(Bucket=self._name, Key=key, **query)
             with closing(response["Body"]) as body:
                 yield body
 
     @contextmanager
-    def _store_errors(self) -> Iterator[None]:
+    def _store_errors(self, key: str = "") -> Iterator[None]:
         from botocore.exceptions import BotoCoreError, ClientError
         from botocore.parsers import ResponseParserError
 
+        address = f"s3://{self._name}/{key}"
         try:
             yield
         except ClientError as error:
             code = error.response.get("Error", {}).get("Code", "")
-            problem = f"bucket {self._name}: {error.operation_name} failed with {code}"
+            problem = f"{address}: {error.operation_name} failed with {code}"
             raise Inconclusive(problem, remedy=_REMEDY) from None
         except (BotoCoreError, ResponseParserError) as error:
-            problem = f"bucket {self._name} cannot be read ({type(error).__name__})"
+            problem = f"{address} cannot be read ({type(error).__name__})"
             raise Inconclusive(problem, remedy=_REMEDY) from None
 
 
