@@ -35,6 +35,8 @@ CONTEXTS = ["acme-dev", "prod-eu", "staging"]
 FILES = [
     "etcd.db",
     "manifests.tgz",
+    "pgbackrest.conf",
+    "scratch/empty",
     "drill-in-march/record.jsonl",
     "platform/crds.yaml",
     "global-rules.yaml",
@@ -133,7 +135,7 @@ LOADERS: dict[str, Callable[[Path], object]] = {
     ),
     "server": lambda path: monitoring_plan.load(path, CLUSTERS),
     "engine sets balancers networks": lambda path: federation.load(path, CLUSTERS, engines.known()),
-    "etcd velero databases applications volumes": restore_plan.load,
+    "etcd velero databases applications volumes postgres": restore_plan.load,
     "annual_drills improvements incidents critical_resources": lambda path: continuity.load([path]),
     "clusters": lambda path: read_fleet((), path, Registry()),
     "tenants": mapping.read,
