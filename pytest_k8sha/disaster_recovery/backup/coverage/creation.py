@@ -23,7 +23,9 @@ def is_newer(obj: Object, backup: Object, backup_time: str) -> bool:
     """
     if is_imported(backup, backup_time):
         return _created(obj) > _created(backup) + _IMPORT_DURATION
-    return _created(obj) > seconds_or_zero(backup_time)
+
+    # The clock of the backup tool may be behind that of the API server.
+    return _created(obj) > max(seconds_or_zero(backup_time), _created(backup))
 
 
 def is_imported(backup: Object, backup_time: str) -> bool:
