@@ -66,8 +66,8 @@ def _matching(entries: list[Object], top: Path) -> Iterator[Path]:
     """Yields the paths that the entries of a Git generator select, relative to the repository."""
     excluded = [entry["path"] for entry in entries if entry.get("exclude")]
     for entry in entries:
-        pattern = entry["path"].strip("/")
-        if entry.get("exclude") or ".." in pattern:
+        pattern = entry.get("path", "").strip("/")
+        if not pattern or entry.get("exclude") or ".." in pattern:
             continue
 
         for path in sorted(top.glob(pattern)):
