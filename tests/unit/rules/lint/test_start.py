@@ -115,7 +115,9 @@ def test_the_terms_of_a_system_cover_its_own_kinds() -> None:
     }
     for system, rules in LINT_RULES.items():
         if terms := terms_of(system):
-            assert rules == LintRules(objects=rules.objects), system.name
+            assert rules == LintRules(objects=rules.objects, repositories=rules.repositories), (
+                system.name
+            )
             groups = {
                 group
                 for group, _ in rules.objects
