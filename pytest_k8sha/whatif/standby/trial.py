@@ -8,15 +8,17 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes import pod_quotas, pod_resources, selectors
+from pytest_k8sha.core.kubernetes import pod_quotas, pod_resources
 from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.endpoints import service_selects
-from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.rules.workloads.restarts import resource_bounds
 from pytest_k8sha.whatif import unschedulable
 from pytest_k8sha.whatif.future_pods.prediction import FuturePod, Occasion
 from pytest_k8sha.whatif.future_pods.trial import Start, with_preemption_policy
 from pytest_k8sha.whatif.future_pods.verdicts import Verdicts
-from pytest_k8sha.whatif.outcomes import CAPACITY
+from pytest_k8sha.whatif.outcomes import CAPACITY, Cause
+from pytest_k8sha.whatif.standby import pod_affinity
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -65,11 +67,20 @@ class ScaleUpTrial:
         for scale_up in self._admitted:
             self._judge_pending(scale_up, pending)
         for scale_up in self._admitted:
+            self._check_pod_affinity(scale_up)
             self._check_webhooks(scale_up)
         return self._judge_victims([replica for replica in pending if replica.node])
 
     def _admit(self, scale_up: ScaleUp) -> None:
         answer = self._admission.evaluate(scale_up.new[0])
+        # A default limit below the request makes a pod invalid, which `evaluate` takes for a gap of the copy.
+        for limit_range in scale_up.pod.limit_ranges:
+            unmet = "; ".join(resource_bounds.violations(limit_range, scale_up.pod.spec))
+            if unmet and answer.conditions:
+                answer.cause = Cause(
+                    "rejected", f"LimitRange {name_of(limit_range)} rejects it: {unmet}"
+                )
+
         # A pod that lacks a Secret or ConfigMap is still admitted, and takes room.
         if answer.cause and answer.cause.code == "rejected":
             if not any(f.code.startswith(_MISSING_FOR_ADMISSION) for f in scale_up.findings):
@@ -172,7 +183,17 @@ class ScaleUpTrial:
             return False
         if cause == "host-port":
             return not set(loser.pod.workload.host_ports).isdisjoint(other.pod.workload.host_ports)
-        return cause == CAPACITY or _repels(pending, placed) or _repels(placed, pending)
+        return cause == CAPACITY or pod_affinity.repel(pending, placed)
+
+    def _check_pod_affinity(self, scale_up: ScaleUp) -> None:
+        for other in self._admitted:
+            if other is scale_up or scale_up.findings:
+                continue
+            if pod_affinity.depends_on_placement(scale_up, other, self._source):
+                scale_up.mark_unknown(
+                    "because of a required pod affinity or anti-affinity, whether it fits depends on the "
+                    f"nodes that {other.pair.standby} gets"
+                )
 
     def _check_webhooks(self, scale_up: ScaleUp) -> None:
         for webhook in self._admitted[scale_up].webhooks:
@@ -249,13 +270,3 @@ def _add(scale_up: ScaleUp, finding: Finding, code: str) -> None:
 
 def _is_mutating(webhook: Webhook) -> bool:
     return "reinvocationPolicy" in webhook.configuration
-
-
-def _repels(replica: Replica, other: Replica) -> bool:
-    field = "spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution"
-    for term in value_at(replica.pod, field) or ():
-        has_other_namespaces = term.get("namespaces") or "namespaceSelector" in term
-        is_in_scope = has_other_namespaces or replica.namespace == other.namespace
-        if is_in_scope and selectors.selects(term.get("labelSelector"), labels_of(other.pod)):
-            return True
-    return False

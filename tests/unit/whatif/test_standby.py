@@ -28,10 +28,13 @@ from pytest_k8sha.whatif.replicas import Source
 from pytest_k8sha.whatif.standby.model import ClusterView
 from pytest_k8sha.whatif.standby.rehearsal import rehearse
 from tests.integration.whatif.helpers.source_objects import (
+    affinity,
     claim_template,
     manifest,
     service,
+    spread,
     volume,
+    workload,
 )
 from tests.integration.whatif.helpers.standby_pairs import ingress
 from tests.unit.whatif.test_every_pod import READY, obj, owned, web
@@ -182,6 +185,19 @@ def test_a_node_autoscaler_makes_a_lack_of_room_unknown():
 
     assert outcome(RUNNING, [web(0)], pending=message) == {"no-room"}
     assert outcome(RUNNING, [web(0), pool], pending=message) == {"inconclusive"}
+
+
+def test_pods_that_must_spread_next_to_other_new_pods_may_not_fit():
+    def objects(replicas, **spec):
+        neighbour = workload(
+            "StatefulSet", "shop/db", {"containers": [{"name": "db"}]}, replicas=replicas
+        )
+        return [neighbour, web(replicas, affinity=affinity("podAffinity", "shop/db", ZONE), **spec)]
+
+    spreading = objects(0, topologySpreadConstraints=[spread("shop/web", ZONE)])
+
+    assert outcome(objects(3), objects(0)) == {"passed"}
+    assert outcome(objects(3), spreading) == {"inconclusive"}
 
 
 def test_unread_quotas_give_no_pass():
