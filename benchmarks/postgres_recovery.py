@@ -71,7 +71,7 @@ def with_drill(store: Any, prefix: str, tool: str) -> tuple[float, float]:
     plan = {"postgres": {"workdir": ".", "backups": [backup]}}
     step = {
         "name": "recover",
-        "timeout": TIMEOUT,
+        "timeout": f"{TIMEOUT}s",
         "recover": {"plan": "plan.yaml", "backup": backup["name"]},
     }
     drill = {
