@@ -15,6 +15,10 @@ assumed:
     is: cnpg.io/skipEmptyWalArchiveCheck
     at: https://github.com/cloudnative-pg/cloudnative-pg/blob/a95a534db/docs/src/recovery.md
     says: unless it is `enabled`, a recovery stops if the folder to archive into is not empty
+  archiving_off:
+    is: cnpg.io/skipWalArchiving
+    at: https://github.com/cloudnative-pg/cloudnative-pg/blob/a95a534db/docs/src/labels_annotations.md
+    says: if it is `enabled`, the operator sets `archive_mode` to `off`
   instance:
     is: "cnpg.io/podRole=instance"
     text: [= "cnpg.io", /podRole, '= "instance"']

@@ -9,7 +9,13 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.durations import HOUR
 from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
+from pytest_k8sha.core.text import listed
+from pytest_k8sha.disaster_recovery.backup.coverage.creation import (
+    awaiting_first_backup,
+    is_recreated,
+)
 from pytest_k8sha.disaster_recovery.backup.coverage.objects import is_redacted
 from pytest_k8sha.disaster_recovery.backup.coverage.obstacles import Obstacle, missing_secret
 from pytest_k8sha.disaster_recovery.backup.coverage.recency import Recency, recency
@@ -43,6 +49,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.extension import Object
 
 _REPAIR = "correct what the status of the Cluster's Backups or the operator's log reports, and create a Backup"
+_SKIP_ARCHIVING = "cnpg.io/skipWalArchiving"
 _CATALOG_DELAY = HOUR
 """The plugin reads its catalog every 30 minutes by default."""
 
@@ -64,6 +71,7 @@ class ScheduledBackup:
             self.method
         }
         self.archiving = condition(database, ARCHIVING).get("status")
+        self.skip_archiving = annotations_of(database).get(_SKIP_ARCHIVING)
 
     def coverage(self, claim: Claim) -> Coverage:
         answer = Coverage(
@@ -94,7 +102,25 @@ class ScheduledBackup:
             return replace(self._obstacle.applied_to(answer), reported_as=answer.reported_as)
 
         is_continuous = bool(self._last_success) and self._archives_wal()
-        return self._recency.applied_to(replace(answer, is_continuous=is_continuous), _REPAIR)
+        answer = self._recency.applied_to(replace(answer, is_continuous=is_continuous), _REPAIR)
+        if is_recreated(self.objects, self.database, self.obj, self._last_success):
+            return awaiting_first_backup(replace(answer, is_continuous=False))
+        if answer.store and answer.store.is_in_cluster:  # a doubt must not hide that failure
+            return answer
+        return Recency(self._doubt).applied_to(answer, "")
+
+    @cached_property
+    def _doubt(self) -> str:
+        """Why the archive may lack the WAL of this Cluster."""
+        if not self._archive:
+            return ""
+        if is_redacted(self.skip_archiving):
+            return f"the annotation {_SKIP_ARCHIVING} may turn off WAL archiving"
+
+        writers = self.objects.shared(_writers_by_archive).get(self._archive.address, [])
+        if len(writers) > 1:
+            return f"the Clusters {listed(writers)} share one archive, and may overwrite each other's WAL"
+        return ""
 
     @cached_property
     def _archive(self) -> Archive | None:
@@ -118,6 +144,9 @@ class ScheduledBackup:
 
     def _archives_wal(self) -> bool:
         """Whether the changes since the base backup are kept as safely as that is."""
+        if self.skip_archiving == "enabled":
+            return False
+
         # The condition is also True if there is no archive.
         if self.archiving != "True" or configured_methods(self.database) <= {"volumeSnapshot"}:
             return False
@@ -144,6 +173,12 @@ class ScheduledBackup:
         if missing:
             return Obstacle(
                 f"{missing} does not exist", f"create {missing}, or correct the reference to it"
+            )
+
+        if self.skip_archiving == "enabled" and self._archive:
+            return Obstacle(
+                "WAL archiving is turned off, and a base backup cannot be recovered without its WAL",
+                f"remove the annotation {_SKIP_ARCHIVING}, which restarts the instances, and create a Backup",
             )
 
         if self.archiving == "False" and self.method != "volumeSnapshot":
@@ -248,6 +283,21 @@ class ScheduledBackup:
         except K8shaError:
             return False
         return source is not None and source.address == self._archive.address
+
+
+def _writers_by_archive(objects: ClusterObjects) -> dict[tuple[str, str, str], list[str]]:
+    """Returns the names of the Clusters that archive WAL, by the address of their archive."""
+    pairs = []
+    for database in objects.list(GROUP, "Cluster"):
+        try:
+            archive = archive_of(objects, database)
+        except K8shaError:  # its address is unknown
+            continue
+
+        is_archiving = condition(database, ARCHIVING).get("status") == "True"
+        if is_archiving and archive and archive.configuration and not is_redacted(archive.address):
+            pairs.append((archive.address, f"{archive.namespace}/{name_of(database)}"))
+    return grouped(pairs)
 
 
 def _started(backup: Object) -> str:

@@ -9,6 +9,10 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.disaster_recovery.backup.coverage.creation import (
+    awaiting_first_backup,
+    is_recreated,
+)
 from pytest_k8sha.disaster_recovery.backup.coverage.recency import recency
 from pytest_k8sha.disaster_recovery.backup.coverage.stores import stores_of
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
@@ -45,6 +49,9 @@ def _coverage(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Cove
                 last_success=max(times),
                 store=stores_of(objects).of_snapshot(claim, class_name),
             )
+            if is_recreated(objects, claim.obj, max(series, key=_taken), max(times)):
+                answer = awaiting_first_backup(answer)
+
             copies = [c for s in series for c in restored.get((claim.namespace, name_of(s)), ())]
             yield _with_restore(answer, copies)
 

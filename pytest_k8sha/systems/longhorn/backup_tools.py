@@ -117,7 +117,7 @@ def _answer(
     # The jobs skip a detached volume, whose data does not change: an old backup may be current.
     if last_success and value_at(volume, "status.state") == "detached":
         result = replace(result, is_overdue=False)
-    if not result.problem and not value_at(target, "status.available"):
+    if not result.problem and value_at(target, "status.available") is None:
         result = replace(result, problem="its BackupTarget is not known to be available")
 
     reason = f"{name} backs up the volume"

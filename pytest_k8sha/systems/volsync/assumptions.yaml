@@ -38,7 +38,11 @@ assumed:
     is: SetOwnedByVolSync
     at: internal/controller/mover/restic/mover.go
     says: a mover pod has the label app.kubernetes.io/created-by=volsync, and its moverPodLabels
+  empty_volume:
+    is: Directory is empty skipping backup
+    at: mover-restic/entry.sh
+    says: a restic mover that finds an empty volume logs this, and succeeds without a snapshot
 not_judged:
 - a ReplicationDestination is no evidence of a restore, because it also succeeds if the repository has no snapshot
-- a restic mover that finds an empty volume succeeds without a snapshot, which only its log says
+- a copy lacks the mover's log, so it does not show that an empty volume was skipped
 - rsync and rclone count as backups, although only their destination can keep earlier versions

@@ -31,6 +31,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.extension import Object
 
 GROUP = "volsync.backube"
+_SKIPPED_EMPTY = "Directory is empty skipping backup"
+"""Only this line of its log shows that a successful mover saved nothing."""
 
 
 def _coverage(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Coverage]:
@@ -141,6 +143,11 @@ class _Source:
             answer = self._manual(answer)
         else:
             answer = self._scheduled(answer)
+
+        if _SKIPPED_EMPTY in (value_at(self.obj, "status.latestMoverStatus.logs") or ""):
+            answer = Recency("its last mover found no files, and saved nothing").applied_to(
+                answer, ""
+            )
 
         labels = {
             "app.kubernetes.io/created-by": "volsync",

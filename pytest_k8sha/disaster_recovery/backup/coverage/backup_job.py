@@ -5,7 +5,9 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from functools import cached_property
+from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.dependencies.addresses import has_top_level_domain
@@ -24,6 +26,7 @@ from pytest_k8sha.core.kubernetes.storage import claim_of
 from pytest_k8sha.disaster_recovery.backup.coverage.claims import Content
 from pytest_k8sha.disaster_recovery.backup.coverage.hosts import CLOUD_STORAGE, OBJECT_STORE, Hosts
 from pytest_k8sha.disaster_recovery.backup.coverage.objects import is_redacted
+from pytest_k8sha.disaster_recovery.backup.coverage.scripts import ScriptDefect, defect_of
 from pytest_k8sha.disaster_recovery.backup.coverage.stores import stores_of
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import Store, Survives
 from pytest_k8sha.rules.workloads.pod_specs.pod_references import references
@@ -173,6 +176,26 @@ class BackupJob:
 
         engines = _engines_in(claim.programs)
         return bool(engines & self._engines) if engines else claim.content is Content.DATABASE
+
+    @cached_property
+    def defect(self) -> ScriptDefect | None:
+        """Why its commands save no data. None if some of them are in its image, or are redacted."""
+        if not all(map(command_line, self._containers)) or is_redacted(self._script):
+            return None
+
+        has_volume = any(map(self._is_writable, self._volumes))
+        defect = defect_of(
+            self._script, has_destination=has_volume or self.may_upload or bool(self.uploads)
+        )
+        if defect and not all(container.get("command") for container in self._containers):
+            return replace(defect, is_certain=False)  # the image's entry point may do more
+        return defect
+
+    def lacks_files_of(self, claim: Claim) -> bool:
+        """Whether the claim's pods mount a directory of it that this job does not mount."""
+        own = _mounted_directories(self.pod, claim)
+        used = {path for pod in claim.pods for path in _mounted_directories(pod["spec"], claim)}
+        return any(own.isdisjoint({path, *path.parents}) for path in used)
 
     # Where it puts the copy
 
@@ -349,6 +372,15 @@ class BackupJob:
                 config_map = resource.get(name, self.namespace)
                 config_maps[self.namespace, name] = config_map.get("data") or {}
         return list(settings(self.pod, self.namespace, config_maps))
+
+
+def _mounted_directories(pod: Object, claim: Claim) -> set[PurePosixPath]:
+    """Returns the directories of a claim that a pod mounts."""
+    names = {
+        volume["name"] for volume in pod.get("volumes") or () if claim_of(volume) == claim.name
+    }
+    mounts = [mount for c in all_containers(pod) for mount in c.get("volumeMounts") or ()]
+    return {PurePosixPath(mount.get("subPath") or "") for mount in mounts if mount["name"] in names}
 
 
 def is_object_store(claim: Claim) -> bool:

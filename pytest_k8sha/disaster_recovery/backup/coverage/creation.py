@@ -12,6 +12,7 @@ from pytest_k8sha.disaster_recovery.backup.coverage.tools import Coverage, State
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
 
 _IMPORT_DURATION = 5 * MINUTE
 
@@ -26,6 +27,12 @@ def is_newer(obj: Object, backup: Object, backup_time: str) -> bool:
 
     # The clock of the backup tool may be behind that of the API server.
     return _created(obj) > max(seconds_or_zero(backup_time), _created(backup))
+
+
+def is_recreated(objects: ClusterObjects, obj: Object, backup: Object, backup_time: str) -> bool:
+    """Like `is_newer`, but False without a backup time, and for an object that was created as part of a copy."""
+    is_comparable = seconds_or_zero(backup_time) > 0 and _created(obj) <= objects.observed_at
+    return is_comparable and is_newer(obj, backup, backup_time)
 
 
 def is_imported(backup: Object, backup_time: str) -> bool:

@@ -13,7 +13,7 @@ from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
 from pytest_k8sha.disaster_recovery.backup.coverage.backup_job import BackupJob, is_object_store
-from pytest_k8sha.disaster_recovery.backup.coverage.obstacles import obstacle_of
+from pytest_k8sha.disaster_recovery.backup.coverage.obstacles import Obstacle, obstacle_of
 from pytest_k8sha.disaster_recovery.backup.coverage.recency import Recency, recency
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import BackupTool, Coverage, State
 
@@ -71,7 +71,25 @@ def _answers(objects: ClusterObjects, job: BackupJob) -> Iterator[Coverage]:
         located = replace(answer, saved_by=job.name, store=job.store, doubt=doubt)
         dated = result.applied_to(located, remedy)
         obstacle = obstacle_of(objects, job, answer.claim) if dated.state <= State.UNKNOWN else None
+        if not obstacle and dated.state is State.COVERED:
+            obstacle = _omission(job, answer.claim)
         yield obstacle.applied_to(dated) if obstacle else dated
+
+
+def _omission(job: BackupJob, claim: Claim) -> Obstacle | None:
+    """Returns why a job that succeeds may not save the data of a claim."""
+    if job.store.is_in_cluster and not (job.defect and job.defect.is_certain):
+        return None  # a doubt must not hide that failure
+
+    if job.defect:
+        # A job that mounts the claim may copy its files next to a dump of the schema.
+        is_certain = job.defect.is_certain and not (job.dumped and claim in job.copied)
+        return Obstacle(job.defect.problem, job.defect.remedy, is_certain=is_certain)
+    if claim not in job.dumped and job.lacks_files_of(claim):
+        return Obstacle(
+            "its volumeMounts leave out files that the workload mounts", is_certain=False
+        )
+    return None
 
 
 def _mirrored(job: BackupJob) -> list[Claim]:

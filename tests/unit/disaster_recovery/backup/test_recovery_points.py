@@ -406,3 +406,57 @@ def test_only_a_finished_restore_of_longhorn_counts(is_running, expected):
     copy = make("longhorn.io/v1beta2/Volume", "copy", spec=spec, status=status, age=DAY)
     rows, _ = result_of(*longhorn("nfs://10.9.9.9:/b"), copy)
     assert rows["db"].last_restore == expected
+
+
+UPLOAD = "aws s3 cp - s3://dumps/db"
+RESTIC = "restic -r s3:s3.amazonaws.com/b"
+
+
+@pytest.mark.parametrize(
+    ("script", "verdict"),
+    [
+        (f"{DUMP} --schema-only | {UPLOAD}", "FAILED"),
+        (f"pg_dumpall -h db -g | gzip | {UPLOAD}", "FAILED"),
+        (f"{DUMP} shop > /dev/null", "FAILED"),
+        (f"{DUMP} shop > /backup/$(date +%F).sql\n# {UPLOAD}", "FAILED"),
+        (f"{DUMP} shop > /tmp/a; /send.sh -v", "NOT_EVALUATED"),
+        ("aws s3 cp s3://dumps/db - | psql -h db", "NOT_EVALUATED"),
+        (f"pg_dumpall -h db -g | {UPLOAD}; for d in a b; do {TO_CLOUD}; done", "PASSED"),
+        (f"aws s3 cp s3://keys/a /tmp/a; {TO_CLOUD}", "PASSED"),
+    ],
+)
+def test_a_dump_counts_only_if_it_has_rows_and_leaves_the_container(script, verdict):
+    _, findings = result_of(*DB, job(script))
+    assert findings["db"].verdict.name == verdict
+
+
+@pytest.mark.parametrize(
+    ("script", "verdict"),
+    [
+        ("aws s3 sync --dryrun /mnt/db s3://b", "FAILED"),
+        ("aws s3 sync s3://b /mnt/db", "FAILED"),
+        ("echo later", "FAILED"),
+        (f"{RESTIC} forget --prune", "FAILED"),
+        (f"nice {RESTIC} backup /mnt/db && {RESTIC} forget --prune", "PASSED"),
+    ],
+)
+def test_a_job_that_mounts_a_claim_must_also_copy_it(script, verdict):
+    _, findings = result_of(*DB, job(script, mounted("db"), image="tools"))
+    assert findings["db"].verdict.name == verdict
+
+
+@pytest.mark.parametrize("mounts", [[], [{"name": "db", "mountPath": "/db", "subPath": "logs"}]])
+def test_a_job_that_does_not_mount_all_files_does_not_pass(mounts):
+    partial = job("aws s3 sync /db s3://b", mounted("db"), image="tools", volumeMounts=mounts)
+    rows, _ = result_of(*DB, partial)
+    assert rows["db"].status == "unknown"
+
+
+def test_snapshots_of_an_earlier_claim_with_the_same_name_do_not_pass():
+    objects = snapshots("ebs.csi.aws.com")
+    by_name = {(obj["kind"], name_of(obj)): obj["metadata"] for obj in objects}
+    by_name["VolumeSnapshot", "s0"]["creationTimestamp"] = ago(2 * HOUR)
+    by_name["PersistentVolumeClaim", "db"]["creationTimestamp"] = ago(HOUR)
+
+    rows, _ = result_of(*objects)
+    assert rows["db"].status == "unknown"

@@ -161,3 +161,25 @@ def test_a_cluster_that_was_recovered_from_the_archive_is_the_last_restore(serve
         name="copy", bootstrap={"recovery": {"source": "origin"}}, externalClusters=[external]
     )
     assert answer([*GOOD, copy]).restored_by == expected
+
+
+def test_a_base_backup_does_not_count_if_archiving_is_turned_off():
+    skipping = database()
+    skipping["metadata"]["annotations"] = {"cnpg.io/skipWalArchiving": "enabled"}
+
+    assert answer([skipping, object_store(), schedule()]).state is State.BLOCKED
+    assert answer([redact(skipping), object_store(), schedule()]).state is not State.COVERED
+
+
+@pytest.mark.parametrize(
+    ("archiving", "state"), [("True", State.UNKNOWN), ("False", State.COVERED)]
+)
+def test_an_archive_with_a_second_writer_does_not_pass(archiving, state):
+    other = database(archiving, "staging", plugins=[plugin(serverName="db")])
+    assert answer([*GOOD, other]).state is state
+
+
+def test_the_backup_of_an_earlier_cluster_with_the_same_name_does_not_pass():
+    recreated = database()
+    recreated["metadata"]["creationTimestamp"] = ago(HOUR)
+    assert answer([recreated, object_store(), schedule()]).state is State.UNKNOWN

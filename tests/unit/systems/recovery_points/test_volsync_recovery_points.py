@@ -173,3 +173,10 @@ def test_a_stopped_operator_makes_no_copies():
         "apps/v1/Deployment", spec={"replicas": 0}, labels={"app.kubernetes.io/name": "volsync"}
     )
     assert answer([source(), repository(), operator]).state is State.BLOCKED
+
+
+def test_a_mover_that_skipped_an_empty_volume_does_not_pass():
+    mover = {"result": "Successful", "logs": "== Directory is empty skipping backup ==="}
+    assert (
+        answer([repository(), source(status={"latestMoverStatus": mover})]).state is State.UNKNOWN
+    )

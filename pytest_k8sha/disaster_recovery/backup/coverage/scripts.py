@@ -1,0 +1,71 @@
+"""Finds the commands with which a backup job succeeds without saving the data."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+_DUMPS = {"pg_dump", "pg_dumpall", "pg_basebackup", "mysqldump", "mariadb-dump", "mongodump"}
+_TRANSFERS = {"aws", "gsutil", "s3cmd", "rclone", "rsync", "restic", "borg"}
+_WITHOUT_EFFECT = {"set", "export", "echo", "date", "sleep", "true", "exit", "cd", "ls", "mkdir"}
+_LOCAL = _WITHOUT_EFFECT | {"gzip", "bzip2", "xz", "zstd", "rm"}
+
+_PREFIX = re.compile(r"^((\S*/)?(ba|da|a)?sh( -\w+)+( |$)|exec |\w+=\S*( |$))*")
+"""Matches a shell and the variables in front of a program."""
+_WITHOUT_ROWS = re.compile(
+    r" --(schema-only|globals-only|roles-only|no-data)( |$)|^pg_dump(all)?( .*)? -[sg]( |$)"
+)
+_WITHOUT_UPLOAD = re.compile(
+    r" --dry-?run( |$)"
+    r"| (cp|r?sync|get) (s3|gs)://\S+ [/.-](?!.*(://|\$))"
+    r"|^(restic|borg)(?!.* (backup|create|copy)( |$)).* (forget|prune|check|snapshots|unlock|init)( |$)"
+)
+
+
+@dataclass(frozen=True)
+class ScriptDefect:
+    problem: str
+    remedy: str
+    is_certain: bool
+    """False if the script also runs a program that is not known, and may save the data."""
+
+
+def defect_of(script: str, *, has_destination: bool) -> ScriptDefect | None:
+    """Judges a script in lower case. ``has_destination`` says whether its job has a volume or a store to write to."""
+    commands = list(_commands(script))
+    programs = {program for program, _ in commands}
+    dumps = [line for program, line in commands if program in _DUMPS]
+    transfers = [line for program, line in commands if program in _TRANSFERS]
+    is_known = programs <= _DUMPS | _TRANSFERS | _LOCAL
+
+    # A dump of the roles is often followed by one of each database, in a loop or under another program.
+    mentions = [line for _, line in commands if any(name in line for name in _DUMPS)]
+    if dumps and all(map(_WITHOUT_ROWS.search, mentions)):
+        remedy = "add a dump without options such as --schema-only, --globals-only and --no-data"
+        return ScriptDefect("it dumps only the schema or the roles", remedy, is_known)
+
+    if dumps and not has_destination:
+        problem = "it has neither a volume nor a known store for its dump"
+        remedy = "have the job upload its dump to an object store outside the cluster"
+        return ScriptDefect(problem, remedy, is_known and not transfers)
+
+    remedy = "add a command that copies the data to a store outside the cluster"
+    mentions = [line for _, line in commands if _TRANSFERS.intersection(line.split())]
+    if transfers and all(map(_WITHOUT_UPLOAD.search, mentions)):
+        problem = "its transfers are only dry runs, downloads or maintenance"
+        return ScriptDefect(problem, remedy, is_known and not dumps)
+
+    if programs and programs <= _WITHOUT_EFFECT:
+        return ScriptDefect("none of its commands copies data", remedy, is_certain=True)
+    return None
+
+
+def _commands(script: str) -> Iterator[tuple[str, str]]:
+    """Yields the program and the line of each command. What is split wrongly counts as an unknown program."""
+    text = re.sub(r"\\\n|[\"']|\$\(date[^()]*\)|\d?>&\d", "", script)
+    for part in re.split(r"[\n;|&(`]", text):
+        words = _PREFIX.sub("", " ".join(part.split())).split()
+        if words:
+            program = words[0].rpartition("/")[2]
+            yield program, " ".join([program, *words[1:]])
