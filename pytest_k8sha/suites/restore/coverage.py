@@ -170,6 +170,11 @@ def check_coverage(
     A CronJob does not count if it lacks a Service, claim, ConfigMap, service account or Secret, or if
     a network policy keeps it from its database or store. Secrets are checked if they can be listed.
 
+    Nor does a CronJob count if it dumps only the schema, leaves the dump in its container, or only
+    downloads, prunes or makes a dry run. If it also runs an unknown program, or mounts only a part
+    of the claim, the claim is skipped. So it is if a Velero Backup expires before the next one, if
+    two CloudNativePG Clusters share an archive, or if VolSync found no files.
+
     A store is inside the cluster if it is a Service with pods, the address of a node, pod or load
     balancer, the host of an Ingress or route, a claim on a disk, a `hostPath` or an `emptyDir`. It
     counts only if its own claims have a backup outside. A claim on an outside NFS server counts.

@@ -1,7 +1,7 @@
 system: PostgreSQL
 source: https://www.postgresql.org/docs/
 versions: []
-groups: []
+groups: [postgres-operator.crunchydata.com]
 page: databases.md
 read: the role, replication state and tables of each server, with `psql` in its pod
 levels: [manifests, state, behaviour]
@@ -71,6 +71,10 @@ assumed:
     is: ClusterPrimaryService
     at: https://github.com/CrunchyData/postgres-operator/blob/054ed3840fc361bde75f54e974955c2fb93ae9bd/internal/controller/postgrescluster/cluster.go
     says: Crunchy's Service for writes has no selector, and its endpoint is the cluster IP of the Service that Patroni maintains
+  system_identifier:
+    is: systemIdentifier
+    at: https://github.com/CrunchyData/postgres-operator/blob/054ed3840fc361bde75f54e974955c2fb93ae9bd/pkg/apis/postgres-operator.crunchydata.com/v1beta1/patroni_types.go
+    says: "`status.patroni` of a PostgresCluster has the system identifier of its database"
   barman_catalog:
     is: [end_time_iso, cluster_size]
     at: https://github.com/EnterpriseDB/barman/blob/081bb8d2541a0b8e6aed2fe5df0d579d4b2d679d/barman/infofile.py

@@ -6,7 +6,10 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.kube import cron
 from pytest_k8sha.core.commands import command
+from pytest_k8sha.core.durations import HOUR
+from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects, is_redacted
 from pytest_k8sha.disaster_recovery.backup.coverage.recency import Recency, recency
 from pytest_k8sha.extension import Cause, Finding, NotEvaluated, check, name_of, value_at
@@ -106,6 +109,9 @@ def recency_of(velero: Installation, schedule: Object) -> Recency:
     )
     failed = last_failure(velero, schedule)
     if not failed:
+        if not result.problem and _expires_early(schedule, velero.last_backup(schedule)):
+            problem = "its last Backup may expire before the next one starts; raise the ttl of the Schedule"
+            return replace(result, problem=problem)
         return result
 
     failure = f"its last Backup {name_of(failed)} {_failure_of(velero, failed)}"
@@ -113,6 +119,17 @@ def recency_of(velero: Installation, schedule: Object) -> Recency:
         # Waiting does not help a new Schedule whose Backups fail, are empty or expire.
         return Recency(f"it has no usable backup; {failure}", is_overdue=True)
     return replace(result, problem=f"{result.problem}; {failure}" if result.problem else failure)
+
+
+def _expires_early(schedule: Object, backup: Object | None) -> bool:
+    """Whether a Backup is kept for less than the longest interval of its Schedule, which must be valid."""
+    expiration = seconds_or_zero(value_at(backup, "status.expiration"))
+    if not backup or not expiration:
+        return False
+
+    # Velero deletes expired Backups once an hour.
+    lifetime = expiration - seconds_or_zero(started(backup)) + HOUR
+    return lifetime < (cron.longest_interval(schedule["spec"]["schedule"]) or 0)
 
 
 def for_namespaces(

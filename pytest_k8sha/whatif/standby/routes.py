@@ -13,7 +13,7 @@ from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
-from pytest_k8sha.core.kubernetes.ports import target_of, target_port_number
+from pytest_k8sha.core.kubernetes.ports import target_container, target_of, target_port_number
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import listed
@@ -96,6 +96,16 @@ class StandbyRoutes:
             if works_in_primary and not works:
                 text = f"its pods have no port named {target_of(ports[number])}"
                 return Finding.failed(service, text, code="no-backend", remedy=remedy)
+
+        for number, port in _ports(original).items():
+            target = target_of(ports[number])
+            is_declared = any(target_container(ports[number], backend.pod) for backend in backends)
+            if target != target_of(port) and not is_declared:
+                # A container may listen on a port that it does not declare.
+                text = f"its target port {target} is not the primary's {target_of(port)}, and no pod declares it"
+                return Finding.failed(
+                    service, text, code="no-backend", remedy=remedy, suggestion=True
+                )
         return None
 
     def _backends(self, key: _Key) -> list[Workload]:

@@ -140,6 +140,7 @@ def obj(api_version, kind, name, namespace="${shop}", **fields):
 def cronjob(name, *, suspend=False, host="", claim=""):
     job = {"name": "job", "image": "postgres:17", "env": [{"name": "PGHOST", "value": host}]}
     volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": claim}}] if claim else []
+    job["volumeMounts"] = [{"name": volume["name"], "mountPath": "/data"} for volume in volumes]
     pod = {"restartPolicy": "Never", "containers": [job], "volumes": volumes}
     spec = {
         "schedule": "0 0 29 2 *",

@@ -360,6 +360,14 @@ def test_the_standby_needs_the_services_and_routes_of_the_primary(objects, expec
     assert outcome([*RUNNING, SERVICE, ROUTE], [web(0), *objects]) == {"passed", *expected}
 
 
+def test_another_target_port_that_no_pod_declares_is_a_suggestion():
+    changed = SERVICE | {"spec": SERVICE["spec"] | {"ports": [{"port": 8080, "targetPort": 9999}]}}
+    declaring = web(0, {"ports": [{"containerPort": 9999}]})
+
+    assert outcome([*RUNNING, SERVICE], [web(0), changed]) == {"passed", "no-backend?"}
+    assert outcome([*RUNNING, SERVICE], [declaring, changed]) == {"passed"}
+
+
 def test_a_route_fails_with_its_gateway():
     version = "gateway.networking.k8s.io/v1"
     rules = [{"backendRefs": [{"name": "web", "port": 8080}]}]

@@ -36,7 +36,11 @@ _TITLES = {
     why="A base backup that completed is useless if its WAL cannot be replayed, and only a recovery shows that.",
     remedy="Repair WAL archiving, and take a new base backup.",
     controls=RESTORE,
-    reads=["clusters.postgresql.cnpg.io", "objectstores.barmancloud.cnpg.io"],
+    reads=[
+        "clusters.postgresql.cnpg.io",
+        "objectstores.barmancloud.cnpg.io",
+        "postgresclusters.postgres-operator.crunchydata.com",
+    ],
     causes=[Cause(f"postgres-{code}", "loss", title, code=code) for code, title in _TITLES.items()],
 )
 def check_recovery(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
@@ -46,6 +50,10 @@ def check_recovery(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
     `pg_checksums`. Barman ignores the CRC of a gzip backup, so that is downloaded a second time. In
     an uncompressed one without data checksums, a changed value goes unnoticed. Neither tool writes
     the manifest that `pg_verifybackup` needs.
+
+    The backup must have the system identifier that a CloudNativePG Cluster or Crunchy's
+    PostgresCluster reports. Without one, or with `target_time`, only `query` shows that it belongs
+    to `source`.
 
     The RPO is the age of the last recovered commit, or of the base backup if that is newer. Above
     `max_age`, the result is inconclusive, because an idle database archives nothing. It fails with

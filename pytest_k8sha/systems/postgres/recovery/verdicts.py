@@ -24,6 +24,7 @@ from pytest_k8sha.disaster_recovery.backup.databases.physical_recovery import (
 )
 from pytest_k8sha.disaster_recovery.backup.real_restores import RealRestore
 from pytest_k8sha.systems.cloudnativepg.recovery_source import SourceCluster
+from pytest_k8sha.systems.postgres.recovery import crunchy
 from pytest_k8sha.systems.postgres.recovery.archive import Defect, DefectiveBackup
 from pytest_k8sha.systems.postgres.recovery.plan import BarmanPlan, PostgresBackupPlan
 from pytest_k8sha.systems.postgres.recovery.procedure import PostgresRecovery
@@ -77,6 +78,8 @@ class PostgresBackup:
             source = self._read_source(cluster, findings)
             if source:
                 recovery = self._recovery_from(source)
+            else:
+                recovery = PostgresRecovery(self.plan, self._crunchy_system_id(cluster, findings))
             recovery.run(self.workdir, check_abort)
         except DefectiveBackup as error:
             outcome = self._failed(error.defect, str(error))
@@ -118,6 +121,18 @@ class PostgresBackup:
             reason = f"the backup was not compared with the Cluster's status: {error}"
             findings.append(Finding.skipped(self._subject("source"), reason))
             return None
+
+    def _crunchy_system_id(self, cluster: Cluster | None, findings: list[Finding]) -> str:
+        """Every PostgresCluster has the stanza `db`, so only the identifier shows that a repository is its own."""
+        if cluster is None or self.plan.ref.kind != crunchy.KIND or self.plan.target_time:
+            return ""
+
+        try:
+            return crunchy.system_id_of(cluster, self.plan.ref)
+        except (Inconclusive, NotEvaluated, RequestError) as error:
+            reason = f"the backup was not compared with the database's identifier: {error}"
+            findings.append(Finding.skipped(self._subject("source"), reason))
+            return ""
 
     def _recovery_from(self, source: SourceCluster) -> PostgresRecovery:
         plan = self.plan

@@ -208,3 +208,19 @@ def test_a_link_out_of_the_workspace_is_removed(tmp_path):
     data_directory.isolate(workspace)
 
     assert (workspace.data / "pg_wal").resolve(strict=True).parent == workspace.data
+
+
+def test_the_backup_of_a_postgrescluster_must_have_its_system_identifier(monkeypatch):
+    database = {"metadata": SOURCE, "status": {"patroni": {"systemIdentifier": "7001"}}}
+    expected = []
+    monkeypatch.setattr(ClusterObjects, "list", lambda *_: [database])
+    monkeypatch.setattr(
+        PostgresRecovery, "run", lambda recovery, *_: expected.append(recovery.system_id)
+    )
+    plan = PostgresBackupPlan(
+        name="shop", source={**SOURCE, "kind": "PostgresCluster"}, barman=STORE
+    )
+
+    PostgresBackup(plan, Path(), 3600).recover(SimpleNamespace(name="prod"), lambda: None)
+
+    assert expected == ["7001"]

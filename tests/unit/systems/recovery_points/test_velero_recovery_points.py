@@ -242,3 +242,9 @@ def test_the_repository_of_the_namespace_must_be_ready(namespace, state):
     }
     repository = make(f"{API}/BackupRepository", spec=spec, status={"phase": "NotReady"})
     assert answer([*installation(), *scheduled(FILES), files_of("data"), repository]).state is state
+
+
+@pytest.mark.parametrize(("hours_left", "state"), [(2, State.UNKNOWN), (23, State.COVERED)])
+def test_a_backup_must_be_kept_until_the_next_one(hours_left, state):
+    objects = scheduled(FILES, expiration=ago(-hours_left * HOUR))
+    assert answer([*installation(), *objects, files_of("data")]).state is state
