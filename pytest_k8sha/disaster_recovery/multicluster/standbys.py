@@ -187,8 +187,6 @@ def _scaler(inventory: Inventory, workload: Workload) -> str:
         if is_active and "--replicas" in str(value_at(cron_job, "spec.jobTemplate")):
             return f"CronJob {name} scales workloads on a schedule"
 
-    if indexes.objects_by_name("kube-green.com", "SleepInfo", workload.namespace):
-        return "kube-green scales its namespace on a schedule"
     return scale_to_zero.intended(indexes, workload)
 
 

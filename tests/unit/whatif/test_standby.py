@@ -136,10 +136,6 @@ NO_STANDBYS = {
     "downscaler": [without_secret(annotations={"downscaler/original-replicas": "1"})],
     "knative": [without_secret(labels={"serving.knative.dev/revision": "web"})],
     "keda": [without_secret(), autoscaler(1, "keda-hpa-web", ownerReferences=[SCALED_OBJECT])],
-    "kube-green": [
-        without_secret(),
-        manifest("kube-green.com/v1alpha1", "SleepInfo", "shop/night"),
-    ],
     "cron": [
         without_secret(),
         manifest("batch/v1", "CronJob", "shop/night", spec={"jobTemplate": SCALE_DOWN}),

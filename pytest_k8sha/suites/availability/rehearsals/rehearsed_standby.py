@@ -94,7 +94,7 @@ def _cause(code: str, title: str, about: str = "", absorbs: Sequence[str] = ()) 
             "cluster",
         ),
     ],
-    reads=[*permissions.ROUTES, "cronjobs.batch", "secrets", "sleepinfos.kube-green.com"],
+    reads=[*permissions.ROUTES, "cronjobs.batch", "secrets"],
     on_copy="rehearsal",
 )
 def judge_standby(
@@ -114,7 +114,7 @@ def judge_standby(
     plan. It must have every workload of the primary, except add-ons.
 
     In any other cluster, only the workloads at 0 replicas count. These are left out: what KEDA,
-    Knative, kube-downscaler, kube-green or a CronJob of its namespace scales, and what has a word
+    Knative, kube-downscaler or a CronJob of its namespace scales, and what has a word
     such as `staging` in the name of one cluster, in a host, or in a label `env`, `environment` or
     `stage`. Failures are only suggestions if the images or hosts differ, or if most workloads run
     in both clusters, unless they share a host or the name has a word such as `dr` or `standby`.
