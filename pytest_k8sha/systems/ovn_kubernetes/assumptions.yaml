@@ -3,9 +3,14 @@ source: https://docs.redhat.com/en/documentation/red_hat_openshift/4.21/plan-nw_
 versions: []
 groups:
 - k8s.ovn.org
+- k8s.v1.cni.cncf.io
 page: network-isolation.md
 read: the names of user-defined networks and egress firewalls
 assumed:
+  secondary_networks:
+    is: k8s.v1.cni.cncf.io/networks
+    at: https://docs.redhat.com/en/documentation/openshift_container_platform/4.21/networking-configuring_pods_secondary_network
+    says: the annotation that attaches a pod to a secondary network, to which NetworkPolicies do not apply
   networks:
     is:
     - UserDefinedNetwork
