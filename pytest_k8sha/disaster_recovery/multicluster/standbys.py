@@ -7,7 +7,7 @@ replicas. A staging cluster can look like that too, so `pair` looks for what tel
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -17,6 +17,7 @@ from pytest_k8sha.rules.workloads.namespaces import is_add_on
 from pytest_k8sha.rules.workloads.scaling import scale_to_zero
 
 if TYPE_CHECKING:
+    from pytest_k8sha.disaster_recovery.multicluster.replicas.links import ReplicaLink
     from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 _TEST_ENVIRONMENT = re.compile(
@@ -58,6 +59,7 @@ def pair(
     standby: Inventory,
     *,
     is_declared: bool,
+    links: Sequence[ReplicaLink] = (),
 ) -> Pairing:
     """Pairs each workload that has replicas in the primary. Without pairs, an undeclared cluster is no standby."""
     pairing = Pairing(primary_name, standby_name, is_declared)
@@ -74,9 +76,13 @@ def pair(
             signs.add(workload, counterpart)
         elif counterpart:
             pairing.pairs.append(WorkloadPair(workload, counterpart))
-        elif renamed := _renamed(pairing, workload, unpaired):
+        elif renamed := _replica(links, workload, unpaired) or _renamed(
+            pairing, workload, unpaired
+        ):
             unpaired.remove(renamed)
             pairing.pairs.append(WorkloadPair(workload, renamed))
+        elif reason := _unpaired_replica(links, workload):
+            pairing.left_out.append((workload, reason))
         elif _has_owner(standby, workload):
             pairing.left_out.append((workload, f"its operator runs no such pods in {standby_name}"))
         elif is_add_on(workload.namespace):
@@ -143,6 +149,35 @@ class _Signs:
         if self._is_in_use:
             return "most workloads run in both clusters"
         return ""
+
+
+def _replica(
+    links: Sequence[ReplicaLink], workload: Workload, candidates: list[Workload]
+) -> Workload | None:
+    """Finds the replica of a database, or what is named after that, such as ``pg-b-pooler`` for ``pg-a-pooler``."""
+    for link in links:
+        source, replica = link.source, link.replica
+        name, count = re.subn(rf"\b{re.escape(source.name)}\b", replica.name, workload.name)
+        if not (link.is_certain and count and source.namespace == workload.namespace):
+            continue
+
+        expected = (workload.kind, replica.namespace, name, workload.suffix)
+        for other in candidates:
+            if (other.kind, other.namespace, other.name, other.suffix) == expected:
+                return other
+    return None
+
+
+def _unpaired_replica(links: Sequence[ReplicaLink], workload: Workload) -> str:
+    """Says why a database is not compared with its replica; empty if it has none."""
+    for link in links:
+        has_name = (link.source.namespace, link.source.name) == (workload.namespace, workload.name)
+        # An application can have the name of its database.
+        if has_name and workload.kind in {link.source.obj["kind"], "StatefulSet"}:
+            if link.is_certain:
+                return f"no such pods were found for its replica, {link.replica}"
+            return f"{link.replica} may be its replica, but its settings do not show that"
+    return ""
 
 
 def _renamed(pairing: Pairing, workload: Workload, candidates: list[Workload]) -> Workload | None:

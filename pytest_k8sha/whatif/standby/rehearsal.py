@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.errors import ApiError, Inconclusive
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.rules.workloads.state import is_database
 from pytest_k8sha.whatif.standby import load, primary_services, primary_volumes
 from pytest_k8sha.whatif.standby.routes import StandbyRoutes
 from pytest_k8sha.whatif.standby.scale_up import predict
@@ -108,11 +109,7 @@ class StandbyAnswer:
                 yield self._in_context(finding, scale_up.pair.doubt)
 
         for workload in self.pairing.missing:
-            remedy = "deploy it with 0 replicas, or accept this finding if the failover creates it"
-            missing = Finding.failed(
-                workload, "it does not exist", code="workload-missing", remedy=remedy
-            )
-            yield self._in_context(missing)
+            yield self._in_context(_missing(workload))
 
         yield from map(self._in_context, self.others)
         for workload, reason in self.pairing.left_out:
@@ -184,6 +181,24 @@ class StandbyAnswer:
             "status": status,
             "reason": reason,
         }
+
+
+def _missing(workload: Workload) -> Finding:
+    """A copy of a database's manifest would start empty, and could write to the backups of the original."""
+    seen = "it does not exist"
+    owner = workload.operator
+    if is_database(workload):
+        seen += ", and no replica of it was found"
+        remedy = "set up a replica that has a backup location of its own"
+    elif owner:
+        remedy = f"set up a standby for {owner['kind']} {owner['name']} as its operator documents"
+    elif workload.spec.get("volumeClaimTemplates"):
+        remedy = "set up a standby for it that gets its data by replication or a restore"
+    else:
+        remedy = "deploy it with 0 replicas"
+
+    remedy += ", or accept this finding if the failover creates or restores it"
+    return Finding.failed(workload, seen, code="workload-missing", remedy=remedy)
 
 
 def _success(scale_up: ScaleUp) -> str:

@@ -54,7 +54,7 @@ class StandbyRoutes:
         for scale_up in self._scale_ups.values():
             pair = scale_up.pair
             # A workload with another name has Services with other names.
-            if pair.primary.name != pair.standby.name:
+            if str(pair.primary) != str(pair.standby):
                 scale_up.notes.add("its Services were not compared")
                 continue
 

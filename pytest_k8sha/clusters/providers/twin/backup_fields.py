@@ -54,6 +54,7 @@ _REBUILD_FIELDS = {
     "source.toolkit.fluxcd.io/HelmRepository": "spec.url",
     "source.toolkit.fluxcd.io/OCIRepository": "spec.url",
     "postgresql.cnpg.io/Cluster": (
+        "spec.replica.primary spec.replica.self spec.replica.source spec.externalClusters.name status.systemID "
         "spec.bootstrap.recovery.source spec.backup.barmanObjectStore.s3Credentials.*.name "
         "spec.externalClusters.barmanObjectStore.endpointURL spec.externalClusters.barmanObjectStore.serverName "
         "spec.externalClusters.plugin.parameters.barmanObjectName spec.externalClusters.plugin.parameters.serverName"

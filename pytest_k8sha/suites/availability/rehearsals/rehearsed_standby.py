@@ -111,7 +111,8 @@ def judge_standby(
     Services, Ingresses and Gateway API routes must exist, and lead to a pod.
 
     A standby is declared with `--standby`, the key `standby_for`, or the priorities of a failover
-    plan. It must have every workload of the primary, except add-ons.
+    plan. It must have every workload of the primary, except add-ons. The replica of a database may
+    have another name; its Services are then not compared.
 
     In any other cluster, only the workloads at 0 replicas count. These are left out: what KEDA,
     Knative, kube-downscaler or a CronJob of its namespace scales, and what has a word
@@ -169,6 +170,14 @@ def _pairings(
         pairing = standbys.pair(
             name, workloads, cluster.name, own, is_declared=primaries.is_declared
         )
+        if pairing.missing:
+            from pytest_k8sha.disaster_recovery.multicluster.replicas import links
+
+            found = list(links.between(primary, cluster))
+            pairing = standbys.pair(
+                name, workloads, cluster.name, own, is_declared=True, links=found
+            )
+
         if pairing.pairs or pairing.missing:
             yield pairing, _view(primary, namespaces)
 
