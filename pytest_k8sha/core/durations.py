@@ -84,7 +84,9 @@ def format_minutes(seconds: float) -> str:
 
 
 def format_hours(seconds: float) -> str:
-    """Formats an age in hours, or a short one in seconds: ``300 s``, ``26.5 h``."""
+    """Formats an age in hours, a short one in seconds, and a long one in days: ``300 s``, ``26.5 h``, ``82 days``."""
     if seconds < 10 * MINUTE:
         return f"{seconds:.0f} s"
+    if seconds >= WEEK:
+        return f"{round(seconds / DAY, 1):g} days"
     return f"{seconds / HOUR:.1f} h"

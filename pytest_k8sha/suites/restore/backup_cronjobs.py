@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
-from pytest_k8sha.core.durations import format_hours
+from pytest_k8sha.core.durations import DAY, format_hours
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.core.kubernetes.conditions import finished_condition
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import is_owned_by
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.model import ObjectRef
@@ -31,6 +33,14 @@ if TYPE_CHECKING:
 MIN_SCHEDULE_INTERVAL = 60.0
 """The minimum seconds between two runs of a CronJob. A success timestamp less than this far in the future, due to clock
 skew, cannot hide a failed run."""
+
+_RESTORE_TEST = re.compile(
+    r"(restore|recovery)-?(test|drill|check|verif)|(\btest|verify|check)-(backup-)?restore"
+)
+_UNBLOCK = (
+    "read the events and the log of that Job, and delete it if it makes no progress; "
+    "then set spec.jobTemplate.spec.activeDeadlineSeconds well above the time of a normal run"
+)
 
 
 def plans_to_check(
@@ -67,7 +77,15 @@ def plans_to_check(
     why="A CronJob that fails every night sends no alert by itself.",
     remedy="Read the log of the job's pod, and set an alert on missing successes.",
     controls=BACKUP,
-    causes=[Cause("backup-job-fails", "loss", "{object} {has|have} not made a recent backup")],
+    causes=[
+        Cause("backup-job-fails", "loss", "{object} {has|have} not made a recent backup"),
+        Cause(
+            "restore-test-fails",
+            "loss",
+            "{object} {does|do} not complete a restore test",
+            code="restore-test",
+        ),
+    ],
     reads=["cronjobs.batch", "jobs.batch"],
 )
 def check_jobs_succeed(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
@@ -75,6 +93,9 @@ def check_jobs_succeed(cluster: Cluster, restore_plan: Plan, judge: Judge) -> No
     `max_age`. Without a plan, it covers CronJobs whose names contain backup, dump or snapshot, and
     uses the RPO if one is set. It skips names that also contain delete, prune, clean or purge. List
     such CronJobs in the plan if they also create backups.
+
+    A CronJob with a name such as backup-restore-test is not held to the age of a backup. It fails if
+    its last Job failed, or if a Job has blocked later runs for more than a day.
     """
     succeeding(judge, cluster, restore_plan.applications, restore_plan.objectives.oldest)
 
@@ -133,6 +154,10 @@ def report(
     subject = cronjob_of(plan)
     status = cronjob.get("status") or {}
 
+    if not is_listed and _RESTORE_TEST.search(plan.cronjob):
+        _judge_restore_test(judge, subject, cronjob, jobs, now)
+        return
+
     if (cronjob.get("spec") or {}).get("suspend"):
         # One that never ran on its schedule may be a template for `kubectl create job --from`.
         ran_as_backup = status.get("lastScheduleTime") and not RESTORES.search(plan.cronjob)
@@ -147,21 +172,17 @@ def report(
         )
         return
 
-    # The server writes all timestamps in one format, so they sort as strings.
-    finished = [job for job in jobs if finished_condition(job)]
-    if finished:
-        last_job = max(finished, key=lambda job: str(job["status"].get("startTime", "")))
-        end = finished_condition(last_job)
-        if end and end["type"] == "Failed":
-            judge.failed(
-                subject,
-                seen=f"its last job {last_job['metadata']['name']} failed: {why(end)}",
-                remedy="read the log of the job's pod; a backup that fails once may have failed every day",
-                code="last-job-failed",
-            )
-            return
+    failure = _last_failure(jobs)
+    if failure:
+        judge.failed(
+            subject,
+            seen=failure,
+            remedy="read the log of the job's pod; a backup that fails once may have failed every day",
+            code="last-job-failed",
+        )
+        return
 
-    success = _last_success(status, finished)
+    success = _last_success(status, jobs)
     due = status.get("lastScheduleTime") or ""
     # A run was scheduled after the last success and is not active, so it did not succeed.
     if due > success and not status.get("active"):
@@ -173,7 +194,55 @@ def report(
         )
         return
 
-    _judge_age(judge, plan, cronjob, success, now)
+    _judge_age(judge, plan, cronjob, jobs, success, now)
+
+
+def _judge_restore_test(
+    judge: Judge, subject: ObjectRef, cronjob: Object, jobs: Sequence[Object], now: float
+) -> None:
+    if blocked := _blocking_job(cronjob, jobs, now, DAY):
+        judge.failed(subject, seen=blocked, remedy=_UNBLOCK, code="restore-test:blocked")
+    elif failure := _last_failure(jobs):
+        remedy = "read the log of the job's pod; the backups may be unusable"
+        judge.failed(subject, seen=failure, remedy=remedy, code="restore-test:failed")
+    else:
+        reason = "its name suggests that it tests a restore; if it creates a backup, list it in `applications`"
+        judge.skipped(subject, reason)
+
+
+def _blocking_job(cronjob: Object, jobs: Sequence[Object], now: float, limit: float) -> str:
+    """Describes the Job that has kept later ones from starting for over ``limit`` seconds; empty if none has."""
+    if value_at(cronjob, "spec.concurrencyPolicy") != "Forbid":
+        return ""
+
+    # A Job that was created by hand is not in this list, and blocks nothing.
+    active = {entry.get("name") for entry in value_at(cronjob, "status.active") or ()}
+    for job in jobs:
+        if name_of(job) not in active or finished_condition(job):
+            continue
+
+        started = value_at(job, "status.startTime") or job["metadata"]["creationTimestamp"]
+        age = now - seconds_of(started)
+        if age > limit:
+            return (
+                f"its Job {name_of(job)} has not finished in {format_hours(age)}, "
+                "and concurrencyPolicy: Forbid blocks all later runs"
+            )
+    return ""
+
+
+def _last_failure(jobs: Sequence[Object]) -> str:
+    """Describes the last finished Job if it failed; otherwise empty."""
+    finished = [job for job in jobs if finished_condition(job)]
+    if not finished:
+        return ""
+
+    # The server writes all timestamps in one format, so they sort as strings.
+    last_job = max(finished, key=lambda job: str(job["status"].get("startTime", "")))
+    end = finished_condition(last_job)
+    if end and end["type"] == "Failed":
+        return f"its last job {name_of(last_job)} failed: {why(end)}"
+    return ""
 
 
 def _last_success(status: Object, jobs: Sequence[Object]) -> str:
@@ -187,7 +256,12 @@ def _last_success(status: Object, jobs: Sequence[Object]) -> str:
 
 
 def _judge_age(
-    judge: Judge, plan: ApplicationPlan, cronjob: Object, success: str, now: float
+    judge: Judge,
+    plan: ApplicationPlan,
+    cronjob: Object,
+    jobs: Sequence[Object],
+    success: str,
+    now: float,
 ) -> None:
     """Checks the time since the last success, or since the CronJob was created if there was none."""
     subject = cronjob_of(plan)
@@ -205,11 +279,18 @@ def _judge_age(
     age = max(0.0, age)
     if age > plan.max_age:
         last_event = "it last succeeded" if success else "it never succeeded, and was created"
+        seen = f"{last_event} {format_hours(age)} ago"
+        remedy = "find out why no job was started: the schedule, a job that never ends, a quota"
+        blocked = _blocking_job(cronjob, jobs, now, min(plan.max_age, DAY))
+        if blocked:
+            seen += f"; {blocked}"
+            remedy = _UNBLOCK
+
         judge.failed(
             subject,
-            seen=f"{last_event} {format_hours(age)} ago",
+            seen=seen,
             rule=f"a backup is no older than {format_hours(plan.max_age)}",
-            remedy="find out why no job was started: the schedule, a job that never ends, a quota",
+            remedy=remedy,
             code="backup-too-old" if success else "never-succeeded",
         )
     elif success:

@@ -360,3 +360,30 @@ def test_a_job_is_run_with_another_claim() -> None:
     assert volumes[0]["persistentVolumeClaim"] == {"claimName": "dumps"}
     with pytest.raises(Inconclusive, match="does not write to the claim other; its claims: dumps"):
         dumps.manifest(cronjob, PLAN.model_copy(update={"claim": "other"}), "mine", {})
+
+
+@pytest.mark.parametrize(
+    ("name", "policy", "end", "code", "values"),
+    [
+        ("backup", "Forbid", "", "never-succeeded", ["backup-02", "15 days"]),
+        ("backup", "Allow", "", "never-succeeded", []),
+        ("backup-restore-test", "Forbid", "", "restore-test:blocked", ["backup-02", "15 days"]),
+        ("backup-restore-test", "Forbid", "Failed", "restore-test:failed", ["backup-02"]),
+        ("backup-restore-test", "Forbid", "Complete", "", []),
+    ],
+)
+def test_the_job_that_stops_a_backup_or_a_restore_test_is_named(name, policy, end, code, values):
+    cronjob = {
+        "metadata": {"creationTimestamp": "2026-12-01T12:00:00Z"},
+        "spec": {"concurrencyPolicy": policy},
+        "status": {"active": [] if end else [{"name": "backup-02"}]},
+    }
+    plan = ApplicationPlan(namespace="shop", cronjob=name)
+    jobs = [job(end, "2026-12-02T12:00:00Z")]
+    judge = Judge()
+
+    backup_cronjobs.report(judge, plan, cronjob, jobs, backup_cronjobs.seconds_of(NOW))
+
+    (finding,) = judge.findings
+    assert (finding.code if finding.is_failed else "") == code
+    assert [value for value in ("backup-02", "15 days") if value in finding.seen] == values
