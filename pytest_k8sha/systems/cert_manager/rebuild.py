@@ -12,6 +12,8 @@ from pytest_k8sha.disaster_recovery.backup.rebuild.support import (
     secret_beside,
 )
 from pytest_k8sha.extension import (
+    Object,
+    name_of,
     value_at,
 )
 
@@ -19,9 +21,14 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
 
 
+def secret_name(certificate: Object) -> str:
+    """Returns the name of the Secret that is issued for a Certificate."""
+    return str(value_at(certificate, "spec.secretName") or name_of(certificate))
+
+
 def _declarations(objects: ClusterObjects) -> Iterator[Declaration]:
     for certificate in objects.list("cert-manager.io", "Certificate"):
-        secret = secret_beside(certificate, value_at(certificate, "spec.secretName") or "")
+        secret = secret_beside(certificate, secret_name(certificate))
         yield GeneratedSecret(secret, certificate)
 
 

@@ -39,11 +39,18 @@ def _declarations(objects: ClusterObjects) -> Iterator[Declaration]:
             yield server
             yield from _credentials(store, external["metadata"]["namespace"])
 
-        if value_at(external, "spec.target.creationPolicy") not in {"Merge", "None"}:
-            name = value_at(external, "spec.target.name") or name_of(external)
+        name = secret_name(external)
+        if name:
             yield GeneratedSecret(
                 secret_beside(external, name), external, server, _is_random(external)
             )
+
+
+def secret_name(external: Object) -> str:
+    """Returns the name of the Secret that an ExternalSecret creates; empty if it creates none."""
+    if str(value_at(external, "spec.target.creationPolicy") or "") in {"Merge", "None"}:
+        return ""
+    return str(value_at(external, "spec.target.name") or name_of(external))
 
 
 def _store_of(external: Object) -> str:

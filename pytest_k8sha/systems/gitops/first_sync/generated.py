@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
-from pytest_k8sha.core.kubernetes.objects import value_at
-from pytest_k8sha.systems.external_secrets.rebuild import secret_selectors
+from pytest_k8sha.core.kubernetes.objects import Object, name_of, value_at
+from pytest_k8sha.systems.cert_manager import rebuild as cert_manager
+from pytest_k8sha.systems.external_secrets import rebuild as external_secrets
 from pytest_k8sha.systems.gitops.first_sync.model import Key, Resource
 
 _EXTERNAL_SECRET = ("external-secrets.io", "ExternalSecret")
@@ -14,12 +15,12 @@ _DATABASE = ("postgresql.cnpg.io", "Cluster")
 STORES = (("external-secrets.io", "SecretStore"), ("external-secrets.io", "ClusterSecretStore"))
 _ISSUERS = (("cert-manager.io", "Issuer"), ("cert-manager.io", "ClusterIssuer"))
 
-_SECRET_NAMES = {
-    _EXTERNAL_SECRET: "spec.target.name",
-    _CERTIFICATE: "spec.secretName",
-    ("bitnami.com", "SealedSecret"): "metadata.name",
+_SECRET_NAMES: dict[tuple[str, str], Callable[[Object], str]] = {
+    _EXTERNAL_SECRET: external_secrets.secret_name,
+    _CERTIFICATE: cert_manager.secret_name,
+    ("bitnami.com", "SealedSecret"): name_of,
 }
-"""The field that names the Secret. Without it, the Secret has the name of the resource."""
+"""Each returns the name of the Secret that an object generates; empty if it generates none."""
 
 _SOURCES = {
     _EXTERNAL_SECRET: ("spec.secretStoreRef", "SecretStore"),
@@ -38,9 +39,10 @@ def secrets_of(resource: Resource) -> Iterator[Key]:
     if resource.kind == _DATABASE and not resource.text("spec.bootstrap.initdb.secret"):
         yield Key("", "Secret", key.namespace, f"{key.name}-app")
 
-    path = _SECRET_NAMES.get(resource.kind)
-    if path and resource.text("spec.target.creationPolicy") not in {"Merge", "None"}:
-        yield Key("", "Secret", key.namespace, resource.text(path) or key.name)
+    if resource.kind in _SECRET_NAMES and resource.text("metadata.name"):
+        name = _SECRET_NAMES[resource.kind](resource.obj)
+        if name:
+            yield Key("", "Secret", key.namespace, name)
 
 
 def inputs_of(resource: Resource) -> Iterator[Key]:
@@ -52,7 +54,8 @@ def inputs_of(resource: Resource) -> Iterator[Key]:
         kind = resource.text(f"{path}.kind") or default_kind
         yield Key.of(group, kind, key.namespace, resource.text(f"{path}.name"))
     elif resource.kind in STORES:
-        for secret in secret_selectors(value_at(resource.obj, "spec.provider"), key.namespace):
+        provider = value_at(resource.obj, "spec.provider")
+        for secret in external_secrets.secret_selectors(provider, key.namespace):
             yield Key("", "Secret", secret.namespace, str(secret.name))
     elif resource.text("spec.ca.secretName"):
         yield Key("", "Secret", key.namespace, resource.text("spec.ca.secretName"))
