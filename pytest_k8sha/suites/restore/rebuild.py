@@ -179,6 +179,18 @@ def _on_manifests(applied: ManifestSet) -> Iterator[Finding]:
             "{object} {makes|make} backups, but would fail to restore them",
             code="restore-fails",
         ),
+        Cause(
+            "restore-as-other-user",
+            "loss",
+            "{object} could not restore the owners of files",
+            code="other-user",
+        ),
+        Cause(
+            "failback-refused",
+            "loss",
+            "{object} {has|have} a used promotionToken, which blocks a failback",
+            code="used-promotion-token",
+        ),
     ],
     reads=[
         *permissions.FIXTURES["restarts"],
@@ -210,6 +222,11 @@ def check_recovery(cluster: Cluster, namespaces: list[str], judge: Judge) -> Non
 
     It also fails if it recovers from the folder into which it archives, which the operator refuses.
     Of these settings, the linter reports only the last. Replica clusters are left out.
+
+    A `promotionToken` that remains after the promotion is a suggestion: it blocks a later demotion.
+
+    A ReplicationDestination of VolSync needs the `runAsUser` of its source, unless the namespace
+    allows privileged movers. This is a problem if restic would run as root, and else a suggestion.
 
     Velero 1.16 and later fails if its Deployment is not named `velero`.
     """

@@ -79,6 +79,10 @@ assumed:
     is: About PostgreSQL Roles
     at: https://github.com/cloudnative-pg/cloudnative-pg/blob/a95a534dbe0854495b863bbc1b7651f74d310916/docs/src/replica_cluster.md
     says: a promotion sets the passwords of the application user, the superuser and managed roles from the replica's Secrets
+  promotion_token:
+    is: promotionToken is only allowed for primary clusters
+    at: https://github.com/cloudnative-pg/cloudnative-pg/blob/a95a534dbe0854495b863bbc1b7651f74d310916/internal/webhook/v1/cluster_webhook.go
+    says: the webhook refuses to demote a Cluster that still has a promotionToken
 not_judged:
 - the content of the object store
 - a replica cluster, in which no server accepts writes

@@ -12,11 +12,11 @@ from pytest_k8sha.extension import (
     Finding,
     Object,
     annotations_of,
-    name_of,
     owner_of,
     value_at,
 )
 from pytest_k8sha.systems.cloudnativepg.archives import Archive, archive_of, recovered_archive
+from pytest_k8sha.systems.cloudnativepg.replicas import is_replica
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.rebuild.support import (
@@ -35,20 +35,13 @@ _REMEDY = (
 def findings(source: RecoveryInput) -> Iterator[Finding]:
     """Judges each Cluster that has backups, or was recovered from one."""
     for database in source.list(GROUP, "Cluster"):
-        if _is_replica(database):
+        if is_replica(database):
             continue
 
         if value_at(database, "spec.bootstrap.recovery") is not None:
             yield from _with_recovery(source, database)
         elif source.cluster:  # in manifests, it may be the first installation
             yield from _without_recovery(source, database)
-
-
-def _is_replica(database: Object) -> bool:
-    replica = value_at(database, "spec.replica") or {}
-    if "enabled" in replica:
-        return bool(replica["enabled"])
-    return bool(replica) and replica.get("primary") != (replica.get("self") or name_of(database))
 
 
 def _creator(database: Object) -> str:

@@ -16,6 +16,7 @@ from pytest_k8sha.disaster_recovery.backup.rebuild.support import (
     secret_beside,
 )
 from pytest_k8sha.extension import (
+    Finding,
     Object,
     ObjectRef,
     annotations_of,
@@ -155,4 +156,22 @@ def _pod_spec(database: Object, archive: Archive) -> Object:
     return {key: value for key, value in spec.items() if value}
 
 
-REBUILD_SUPPORT = RebuildSupport(_declarations, _recovery_pods, bootstrap.findings)
+def _recovery_settings(source: RecoveryInput) -> Iterator[Finding]:
+    yield from bootstrap.findings(source)
+
+    field = "spec.replica.promotionToken"
+    for database in source.list(GROUP, "Cluster"):
+        token = value_at(database, field)
+        # Until the status has the token, the promotion still needs it.
+        if token and token == value_at(database, "status.lastPromotionToken"):
+            yield Finding.failed(
+                database,
+                "it still has the token of its promotion, with which the operator refuses to make it a replica again",
+                remedy=f"remove {field}, at the latest in the change that demotes the Cluster",
+                code="used-promotion-token",
+                field=field,
+                suggestion=True,
+            )
+
+
+REBUILD_SUPPORT = RebuildSupport(_declarations, _recovery_pods, _recovery_settings)

@@ -15,6 +15,8 @@ from pytest_k8sha.systems.velero.template import CLAIMS, Choice, includes
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Finding, Object, Scope
 
+_OPT_IN = "backup.velero.io/backup-volumes"
+_POD_OWNERS = [("", "Pod"), ("apps", "Deployment"), ("apps", "StatefulSet"), ("apps", "DaemonSet")]
 _FILTERS = (
     "includedResources",
     "includedNamespaceScopedResources",
@@ -74,7 +76,7 @@ def _no_volume_data(obj: Object, scope: Scope) -> Iterator[Finding]:
         return
 
     copies_all = template.get("defaultVolumesToFsBackup") or template.get("defaultVolumesToRestic")
-    copies_files = copies_all or any(_opts_in(pod) for pod in _pods(scope, template))
+    copies_files = copies_all or any(_opted_in(pod.owner) for pod in _pods(scope, template))
     has_no_snapshots = template.get("snapshotVolumes") is False
     if template.get("snapshotMoveData") and has_no_snapshots and not copies_files:
         if template.get("defaultVolumesToFsBackup") is False:  # otherwise the server decides
@@ -106,9 +108,29 @@ def _no_volume_data(obj: Object, scope: Scope) -> Iterator[Finding]:
     yield INCOMPLETE_BACKUP.failed("no-volume-data", at / field, message, remedy)
 
 
-def _opts_in(pod: Pod) -> bool:
-    template = value_at(pod.owner, "spec.template") or pod.owner
-    return "backup.velero.io/backup-volumes" in (value_at(template, "metadata.annotations") or {})
+@lint_rule(INCOMPLETE_BACKUP, kinds=_POD_OWNERS)
+def _unknown_volume(owner: Object, scope: Scope) -> Iterator[Finding]:
+    """Yields a finding if the annotation for File System Backup names an unknown volume, and leaves out a claim."""
+    names = _opted_in(owner)
+    if not names:
+        return
+
+    pod = Pod(FieldPath(owner, () if owner["kind"] == "Pod" else ("spec", "template")), scope)
+    unknown = [name for name in names if name not in pod.volumes]
+    claims = [name for name, volume in pod.volumes.items() if "persistentVolumeClaim" in volume]
+    left_out = [name for name in claims if name not in names]
+    if unknown and left_out:
+        at = pod.location / "metadata" / "annotations" / _OPT_IN
+        message = f"{_OPT_IN} names {unknown[0]!r}, which is not a volume of the pod, so Velero copies no files for it"
+        remedy = f"write the names of volumes, such as {left_out[0]}, with commas and no spaces between them"
+        yield INCOMPLETE_BACKUP.failed("unknown-volume", at, message, remedy)
+
+
+def _opted_in(owner: Object) -> list[str]:
+    """Returns the volumes that a pod or its template names for File System Backup. Velero strips no spaces."""
+    template = value_at(owner, "spec.template") or owner
+    value = (value_at(template, "metadata.annotations") or {}).get(_OPT_IN) or ""
+    return [name for name in str(value).split(",") if name]
 
 
 def _plural(resource: str) -> str:

@@ -42,6 +42,10 @@ assumed:
     is: Directory is empty skipping backup
     at: mover-restic/entry.sh
     says: a restic mover that finds an empty volume logs this, and succeeds without a snapshot
+  mover_user:
+    is: volsync.backube/privileged-movers
+    at: docs/usage/permissionmodel.rst
+    says: without this annotation, a mover cannot change the owner of a file, although it runs as root by default
 not_judged:
 - a ReplicationDestination is no evidence of a restore, because it also succeeds if the repository has no snapshot
 - a copy lacks the mover's log, so it does not show that an empty volume was skipped

@@ -16,6 +16,7 @@ from pytest_k8sha.disaster_recovery.backup.rebuild.support import (
     secret_beside,
 )
 from pytest_k8sha.extension import (
+    Finding,
     Object,
     ObjectRef,
     annotations_of,
@@ -30,6 +31,7 @@ GROUP = "volsync.backube"
 _SECRET_FIELDS = {"restic": "repository", "kopia": "repository", "rclone": "rcloneConfig"}
 """The movers that use a store, each with the field that names its Secret."""
 _PRIVILEGED = "volsync.backube/privileged-movers"
+_ASSIGNED_USERS = "openshift.io/sa.scc.uid-range"
 _CREATED_BY = "app.kubernetes.io/created-by"
 
 
@@ -81,8 +83,7 @@ def _template(source: RecoveryInput, obj: Object, mover: str, direction: str) ->
         "privileged": False,
         "readOnlyRootFilesystem": True,
     }
-    namespace = source.find("", "Namespace", obj["metadata"]["namespace"]) or {}
-    if annotations_of(namespace).get(_PRIVILEGED, "").lower() == "true":
+    if _is_privileged(_namespace_of(source, obj)):
         context["capabilities"]["add"] = ["DAC_OVERRIDE", "CHOWN", "FOWNER"]
         context["runAsUser"] = 0
 
@@ -103,4 +104,40 @@ def _template(source: RecoveryInput, obj: Object, mover: str, direction: str) ->
     return {"metadata": {"labels": labels}, "spec": spec}
 
 
-REBUILD_SUPPORT = RebuildSupport(_declarations, _recovery_pods)
+def _namespace_of(source: RecoveryInput, obj: Object) -> Object:
+    return source.find("", "Namespace", obj["metadata"]["namespace"]) or {}
+
+
+def _is_privileged(namespace: Object) -> bool:
+    return annotations_of(namespace).get(_PRIVILEGED, "").lower() == "true"
+
+
+def _other_users(source: RecoveryInput) -> Iterator[Finding]:
+    """Yields each destination that runs as another user than its source, and may not change the owner of a file."""
+    backups = _movers(source.list(GROUP, "ReplicationSource"))
+    by_secret = {(mover, secret): obj for obj, mover, secret in backups}
+
+    for obj, mover, secret in _movers(source.list(GROUP, "ReplicationDestination")):
+        backup = by_secret.get((mover, secret), {})
+        field = f"spec.{mover}.moverSecurityContext"
+        expected = value_at(backup, f"{field}.runAsUser")
+        user = value_at(obj, f"{field}.runAsUser")
+        namespace = _namespace_of(source, obj)
+        if not expected or user == expected or _is_privileged(namespace):
+            continue
+
+        # Only restic as root is known to fail. A Namespace that the manifests lack may allow privileged movers.
+        is_root = not user and _ASSIGNED_USERS not in annotations_of(namespace)
+        is_certain = mover == "restic" and is_root and bool(namespace)
+        yield Finding.failed(
+            obj,
+            f"its mover does not run as user {expected} like that of {ObjectRef.of(backup)}, "
+            "and is not permitted to give the restored files to that user",
+            remedy=f"copy {field} from {ObjectRef.of(backup)}",
+            code="other-user",
+            field=field,
+            suggestion=not is_certain,
+        )
+
+
+REBUILD_SUPPORT = RebuildSupport(_declarations, _recovery_pods, _other_users)

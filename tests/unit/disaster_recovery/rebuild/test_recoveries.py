@@ -289,3 +289,36 @@ def test_the_linter_reports_what_manifests_show(tmp_path, objects, is_reported):
     result = CliRunner().invoke(app, ["lint", str(tmp_path)], catch_exceptions=False)
 
     assert ("RST-CLU-002" in result.output) is is_reported, result.output
+
+
+@pytest.mark.parametrize("copy", [dict, redact])
+@pytest.mark.parametrize(
+    ("context", "annotations", "rank"),
+    [
+        ({}, {}, PROBLEM),
+        ({"runAsUser": 1000}, {}, SUGGESTION),
+        ({}, {"openshift.io/sa.scc.uid-range": "1000/10"}, SUGGESTION),
+        ({"runAsUser": 568}, {}, None),
+        ({}, {"volsync.backube/privileged-movers": "true"}, None),
+    ],
+)
+def test_a_volsync_destination_needs_the_user_of_its_source(copy, context, annotations, rank):
+    objects = [
+        resource("Namespace", "shop", annotations=annotations),
+        volsync("Source", moverSecurityContext={"runAsUser": 568}),
+        volsync("Destination", moverSecurityContext=context),
+    ]
+
+    assert failures(*map(copy, objects)) == ({("other-user", rank)} if rank else set())
+
+
+@pytest.mark.parametrize("copy", [dict, redact])
+@pytest.mark.parametrize(
+    ("used", "expected"), [("bmV3", {("used-promotion-token", SUGGESTION)}), ("b2xk", set())]
+)
+def test_a_promotion_token_is_reported_once_it_was_used(copy, used, expected):
+    promoted = database()
+    promoted["spec"]["replica"] = {"primary": "db", "source": "east", "promotionToken": "bmV3"}
+    promoted["status"] = {"lastPromotionToken": used}
+
+    assert failures(copy(promoted)) == expected

@@ -248,3 +248,33 @@ def test_the_repository_of_the_namespace_must_be_ready(namespace, state):
 def test_a_backup_must_be_kept_until_the_next_one(hours_left, state):
     objects = scheduled(FILES, expiration=ago(-hours_left * HOUR))
     assert answer([*installation(), *objects, files_of("data")]).state is state
+
+
+@pytest.mark.parametrize("kind", ["Pod", "Deployment"])
+@pytest.mark.parametrize(
+    ("names", "is_reported"),
+    [
+        ("files-pvc", True),
+        ("logs, data", True),
+        ("logs", False),
+        ("data,injected", False),
+        ("", False),
+    ],
+)
+def test_the_linter_reports_an_annotation_that_names_no_volume(kind, names, is_reported):
+    volumes = [
+        {"name": "data", "persistentVolumeClaim": {"claimName": "files-pvc"}},
+        {"name": "logs"},
+    ]
+    pod = {
+        "metadata": {"name": "web", "annotations": {"backup.velero.io/backup-volumes": names}},
+        "spec": {"containers": [{"name": "web", "image": "web:1"}], "volumes": volumes},
+    }
+    obj = {"apiVersion": "v1", "kind": kind, **pod}
+    if kind == "Deployment":
+        pod["metadata"]["labels"] = {"app": "web"}
+        spec = {"selector": {"matchLabels": {"app": "web"}}, "template": pod}
+        obj |= {"apiVersion": "apps/v1", "metadata": {"name": "web"}, "spec": spec}
+
+    codes = [finding.code for finding in findings({"web.json": json.dumps(obj)})]
+    assert ("unknown-volume" in codes) is is_reported
