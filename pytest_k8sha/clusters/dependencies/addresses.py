@@ -27,10 +27,10 @@ from typing import NamedTuple
 from pytest_k8sha.core.safety.free_text import SENSITIVE
 
 # A URL or another word, with the "=", ":" or ">" that makes it a key; or the end of a shell
-# command.
+# command. After a space, ">" is a redirection, and not the end of an XML tag.
 _WORD = re.compile(
     r"(?P<word>(?:[\w+.:-]{0,60}://(?:(?![,;][\w+.-]{1,30}://)[^\s\"'`<>|])*)|[^\s\"'`<>(){}\[\],;=|&]+)"
-    r"(?P<assigns>[\"']?[ \t]*[=:>](?!=))?|(?P<end>[;|&])"
+    r"(?P<assigns>[\"']?(?:[ \t]*[=:]|>)(?!=))?|(?P<end>[;|&])"
 )
 _COMMENT = re.compile(r"(?:^|\s)(?:#|//\s)|^\s*(?:;|//|--\s|!)")
 _BLOCK_COMMENT = re.compile(r"<!--.*?(?:-->|\Z)|^[ \t]*/\*.*?(?:\*/|\Z)", re.DOTALL | re.MULTILINE)

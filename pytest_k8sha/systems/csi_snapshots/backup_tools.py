@@ -7,7 +7,7 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.durations import DAY
+from pytest_k8sha.core.durations import DAY, HOUR
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.disaster_recovery.backup.coverage.creation import (
     awaiting_first_backup,
@@ -33,8 +33,12 @@ def _coverage(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Cove
     snapshots = objects.list("snapshot.storage.k8s.io", "VolumeSnapshot")
     by_source = grouped((_source(s), s) for s in snapshots if _is_usable(s))
     restored = grouped((_snapshot_of(claim), claim) for claim in claims if claim.is_bound)
+    stuck = {_source(s): s for s in snapshots if _is_stuck(objects, s)}
 
     for claim in claims:
+        if (claim.namespace, claim.name) in stuck:
+            yield _not_ready(objects, claim, stuck[claim.namespace, claim.name])
+
         own = by_source.get((claim.namespace, claim.name), [])
         # The classes of one driver may keep their snapshots in different places.
         by_class = grouped((value_at(s, "spec.volumeSnapshotClassName") or "", s) for s in own)
@@ -71,6 +75,22 @@ def _answer(objects: ClusterObjects, claim: Claim, times: Sequence[str]) -> Cove
     if result.problem:  # the real schedule may have longer gaps, such as weekends
         return Coverage(claim, State.UNKNOWN, f"{reason}, but {result.problem}")
     return Coverage(claim, State.COVERED, reason)
+
+
+def _is_stuck(objects: ClusterObjects, snapshot: Object) -> bool:
+    """Whether a recent snapshot has had the time to become ready, and has not."""
+    if value_at(snapshot, "status.readyToUse") or is_being_deleted(snapshot):
+        return False
+    return HOUR < objects.age(_taken(snapshot)) <= RECENT
+
+
+def _not_ready(objects: ClusterObjects, claim: Claim, snapshot: Object) -> Coverage:
+    """Returns the answer that counts if the claim has no other backup."""
+    reason = "its recent VolumeSnapshots are not ready to use"
+    remedy = "correct what status.error and the events of the VolumeSnapshots report, and take a new snapshot"
+    class_name = value_at(snapshot, "spec.volumeSnapshotClassName") or ""
+    store = stores_of(objects).of_snapshot(claim, class_name)
+    return Coverage(claim, State.INACTIVE, reason, remedy, store=store)
 
 
 def _snapshot_of(claim: Claim) -> tuple[str, str] | None:

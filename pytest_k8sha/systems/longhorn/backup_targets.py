@@ -17,6 +17,7 @@ if TYPE_CHECKING:
 
 _ENDPOINT_KEYS = {"s3": "AWS_ENDPOINTS", "azblob": "AZBLOB_ENDPOINT"}
 """For each scheme of a bucket, the key of the target's Secret that names another server than the cloud's."""
+SNAPSHOTS = Store("snapshots of Longhorn", Survives.NOTHING, is_same_storage=True)
 
 
 class Targets:
@@ -66,7 +67,7 @@ def snapshot_store(objects: ClusterObjects, claim: Claim, class_name: str) -> St
         if obj.get("driver") == driver and class_name in {"", name_of(obj)}
     }
     if types == {"snap"}:
-        return Store("snapshots of Longhorn", Survives.NOTHING, is_same_storage=True)
+        return SNAPSHOTS
     if types != {"bak"}:
         return Store("snapshots or backups of Longhorn")
 

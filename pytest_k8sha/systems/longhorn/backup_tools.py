@@ -17,7 +17,12 @@ from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
     State,
 )
 from pytest_k8sha.extension import ObjectRef, name_of, value_at
-from pytest_k8sha.systems.longhorn.backup_targets import Targets, snapshot_store, store_of
+from pytest_k8sha.systems.longhorn.backup_targets import (
+    SNAPSHOTS,
+    Targets,
+    snapshot_store,
+    store_of,
+)
 from pytest_k8sha.systems.longhorn.recurring_jobs import (
     ENABLED,
     JOB,
@@ -47,8 +52,10 @@ def _coverage(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Cove
             yield Coverage(claim, State.UNKNOWN, f"the tasks of Longhorn's jobs {REDACTED}")
         return
 
-    # A snapshot of Longhorn is stored in its volume, and is lost with it.
-    jobs = [job for job in all_jobs if copies_volumes(job) and "backup" in job["spec"]["task"]]
+    saving_jobs = list(filter(copies_volumes, all_jobs))
+    jobs = list(filter(_makes_backups, saving_jobs))
+    if len(jobs) < len(saving_jobs):
+        yield from _with_only_snapshots(objects, claims, saving_jobs)
     if not jobs:
         return
 
@@ -65,6 +72,25 @@ def _coverage(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Cove
         last_restore, restored_by = restores.get(name_of(volume), ("", ""))
         for answer in _answers(objects, claim, volume, jobs, target):
             yield replace(answer, store=store, last_restore=last_restore, restored_by=restored_by)
+
+
+def _makes_backups(job: Object) -> bool:
+    return "backup" in job["spec"]["task"]
+
+
+def _with_only_snapshots(
+    objects: ClusterObjects, claims: Sequence[Claim], jobs: Sequence[Object]
+) -> Iterator[Coverage]:
+    """Yields an answer for each claim whose jobs make no backups. It fails because of its store."""
+    for claim in claims:
+        volume = objects.shared(Targets).volume_of(claim)
+        own_jobs = [job for job in jobs if volume and runs_for(job, volume)]
+        if own_jobs and not any(map(_makes_backups, own_jobs)):
+            name = f"Longhorn RecurringJob {name_of(own_jobs[0])}"
+            reason = (
+                f"{name} only takes snapshots, and no job with the task backup selects the volume"
+            )
+            yield Coverage(claim, State.UNKNOWN, reason, saved_by=name, store=SNAPSHOTS)
 
 
 def _last_restores(volumes: Iterable[Object]) -> dict[str, tuple[str, str]]:

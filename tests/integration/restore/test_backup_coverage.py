@@ -390,7 +390,7 @@ def test_only_a_longhorn_job_that_backs_up_the_volume_covers_it(lab):
     with defined(lab.admin, longhorn.SYSTEM.fixtures / "crd.yaml"):
         assert result("backup", "default") == (PASSED, "")
         assert result("backup", "gold") == (FAILED, "not-selected")
-        assert result("snapshot", "default") == (FAILED, "no-backup-tool")
+        assert result("snapshot", "default") == (FAILED, "same-storage")
 
 
 def test_a_cloudnativepg_cluster_needs_an_active_scheduled_backup(lab):

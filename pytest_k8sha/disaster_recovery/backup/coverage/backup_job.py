@@ -26,7 +26,11 @@ from pytest_k8sha.core.kubernetes.storage import claim_of
 from pytest_k8sha.disaster_recovery.backup.coverage.claims import Content
 from pytest_k8sha.disaster_recovery.backup.coverage.hosts import CLOUD_STORAGE, OBJECT_STORE, Hosts
 from pytest_k8sha.disaster_recovery.backup.coverage.objects import is_redacted
-from pytest_k8sha.disaster_recovery.backup.coverage.scripts import ScriptDefect, defect_of
+from pytest_k8sha.disaster_recovery.backup.coverage.scripts import (
+    ScriptDefect,
+    copy_in_container,
+    defect_of,
+)
 from pytest_k8sha.disaster_recovery.backup.coverage.stores import stores_of
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import Store, Survives
 from pytest_k8sha.rules.workloads.pod_specs.pod_references import references
@@ -184,12 +188,20 @@ class BackupJob:
             return None
 
         has_volume = any(map(self._is_writable, self._volumes))
-        defect = defect_of(
+        defect = self._copy_in_container or defect_of(
             self._script, has_destination=has_volume or self.may_upload or bool(self.uploads)
         )
         if defect and not all(container.get("command") for container in self._containers):
             return replace(defect, is_certain=False)  # the image's entry point may do more
         return defect
+
+    @cached_property
+    def _copy_in_container(self) -> ScriptDefect | None:
+        if self.may_upload or self.uploads or self._destinations:
+            return None
+
+        paths = [mount["mountPath"].lower() for mounts in self._mounts.values() for mount in mounts]
+        return None if is_redacted(paths) else copy_in_container(self._script, paths)
 
     def lacks_files_of(self, claim: Claim) -> bool:
         """Whether the claim's pods mount a directory of it that this job does not mount."""
@@ -314,7 +326,7 @@ class BackupJob:
 
     @property
     def _written_sources(self) -> list[Claim]:
-        if self.has_hidden_steps:
+        if self.has_hidden_steps or self._copy_in_container:
             return []
         writable = {claim_of(volume) for volume in self._volumes if self._is_writable(volume)}
         return [claim for claim in self.copied if claim.name in writable]

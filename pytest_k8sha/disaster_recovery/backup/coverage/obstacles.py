@@ -43,7 +43,7 @@ class Obstacle:
     is_certain: bool = True
 
     def applied_to(self, answer: Coverage) -> Coverage:
-        reason = f"{answer.reason}, but {self.problem}"
+        reason = answer.reason_with(self.problem)
         if not self.is_certain:
             return replace(answer, state=max(answer.state, State.UNKNOWN), reason=reason)
         return replace(

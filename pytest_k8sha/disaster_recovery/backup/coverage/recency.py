@@ -32,7 +32,7 @@ class Recency:
     def applied_to(self, answer: Coverage, remedy: str) -> Coverage:
         """Corrects an answer that relies on the schedule. ``remedy`` is for an overdue backup."""
         answer = replace(answer, last_success=answer.last_success or self.last_success)
-        reason = f"{answer.reason}, but {self.problem}"
+        reason = answer.reason_with(self.problem)
         if self.is_overdue and answer.state <= State.UNKNOWN:
             return replace(
                 answer, state=State.INACTIVE, reason=reason, remedy=remedy, is_overdue=True

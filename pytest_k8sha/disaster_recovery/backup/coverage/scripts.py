@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from pathlib import PurePosixPath
 
 _DUMPS = {"pg_dump", "pg_dumpall", "pg_basebackup", "mysqldump", "mariadb-dump", "mongodump"}
 _TRANSFERS = {"aws", "gsutil", "s3cmd", "rclone", "rsync", "restic", "borg"}
 _WITHOUT_EFFECT = {"set", "export", "echo", "date", "sleep", "true", "exit", "cd", "ls", "mkdir"}
 _LOCAL = _WITHOUT_EFFECT | {"gzip", "bzip2", "xz", "zstd", "rm"}
 
-_PREFIX = re.compile(r"^((\S*/)?(ba|da|a)?sh( -\w+)+( |$)|exec |\w+=\S*( |$))*")
+_PREFIX = re.compile(r"^((\S*/)?(ba|da|a)?sh( -\w*o \w+| -\w+)+( |$)|exec |\w+=\S*( |$))*")
 """Matches a shell and the variables in front of a program."""
 _WITHOUT_ROWS = re.compile(
     r" --(schema-only|globals-only|roles-only|no-data)( |$)|^pg_dump(all)?( .*)? -[sg]( |$)"
@@ -21,6 +22,11 @@ _WITHOUT_UPLOAD = re.compile(
     r"| (cp|r?sync|get) (s3|gs)://\S+ [/.-](?!.*(://|\$))"
     r"|^(restic|borg)(?!.* (backup|create|copy)( |$)).* (forget|prune|check|snapshots|unlock|init)( |$)"
 )
+_COPIES = {"tar", "zip", "cp", "mv", "rsync"}
+_OUTPUT = re.compile(
+    r"(?:tar -?(?=[a-z]*c)[a-z]*f|tar .*--file|zip(?: -\w+)*)[ =](\S+).*|(?:cp|mv|rsync)(?!.* --?t) .* (\S+)"
+)
+"""Matches a command that copies files, and captures where it writes them."""
 
 
 @dataclass(frozen=True)
@@ -59,6 +65,38 @@ def defect_of(script: str, *, has_destination: bool) -> ScriptDefect | None:
     if programs and programs <= _WITHOUT_EFFECT:
         return ScriptDefect("none of its commands copies data", remedy, is_certain=True)
     return None
+
+
+def copy_in_container(script: str, mount_paths: Sequence[str]) -> ScriptDefect | None:
+    """Returns a defect if a script copies files, and writes all copies outside its volumes."""
+    commands = list(_commands(script))
+    programs = {program for program, _ in commands}
+    if programs.isdisjoint(_COPIES) or programs & _DUMPS:
+        return None
+
+    outputs = []
+    for program, line in commands:
+        outputs += re.findall(r">+ ?(\S+)", line)
+        if program in _COPIES:
+            match = _OUTPUT.fullmatch(re.sub(r" ?\d?>+ ?\S+", "", line))
+            if not match:
+                return None
+            outputs.append(match[1] or match[2])
+
+    files = [PurePosixPath(output) for output in outputs if output != "-"]
+    if not files or any(_may_be_mounted(file, mount_paths) for file in files):
+        return None
+
+    problem = "it writes the copy into its container, which is deleted with the pod"
+    remedy = "have the job upload its copy to an object store outside the cluster"
+    return ScriptDefect(problem, remedy, is_certain=programs <= _COPIES | _LOCAL)
+
+
+def _may_be_mounted(path: PurePosixPath, mount_paths: Sequence[str]) -> bool:
+    known_part, variable, _ = str(path).partition("$")
+    if variable and any(mount.startswith(known_part) for mount in mount_paths):
+        return True
+    return not path.is_absolute() or any(map(path.is_relative_to, mount_paths))
 
 
 def _commands(script: str) -> Iterator[tuple[str, str]]:

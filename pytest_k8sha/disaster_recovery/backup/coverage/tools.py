@@ -114,6 +114,11 @@ class Coverage:
     def survives(self) -> Survives:
         return self.store.survives if self.store else Survives.UNKNOWN
 
+    def reason_with(self, problem: str) -> str:
+        """Returns the reason, followed by a problem. Unless the claim is covered, it already names one."""
+        separator = ", but" if self.state is State.COVERED else ";"
+        return f"{self.reason}{separator} {problem}"
+
     def age(self, objects: ClusterObjects) -> float | None:
         """Returns the seconds since the last success. None if there is none, or its time is redacted or invalid."""
         try:

@@ -52,8 +52,8 @@ def check_recovery(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
     the manifest that `pg_verifybackup` needs.
 
     The backup must have the system identifier that a CloudNativePG Cluster or Crunchy's
-    PostgresCluster reports. Without one, or with `target_time`, only `query` shows that it belongs
-    to `source`.
+    PostgresCluster reports. With `target_time`, another identifier is inconclusive, because a major
+    upgrade changes it. If none is reported, only `query` shows that the backup belongs to `source`.
 
     The RPO is the age of the last recovered commit, or of the base backup if that is newer. Above
     `max_age`, the result is inconclusive, because an idle database archives nothing. It fails with

@@ -85,9 +85,7 @@ class PostgresRecovery:
         data_directory.isolate(workspace)
         control = server.control_data()
         self.has_checksums = control.has_checksums
-        if self.system_id not in {"", str(control.system_id)}:
-            problem = f"the backup has the system identifier {control.system_id}, and the database {self.system_id}"
-            raise DefectiveBackup(Defect.WRONG_SERVER, problem)
+        self._require_same_database(str(control.system_id))
 
         # A standby may lag, so the end of its backup says nothing about the age of the data.
         is_from_standby = data_directory.is_from_standby(workspace)
@@ -102,6 +100,20 @@ class PostgresRecovery:
             with _verifying(archive, backup, workspace):
                 self.recovered_to = max(base_time, integrity.last_commit(server) or 0.0)
                 self._check_data(server, process, workspace)
+
+    def _require_same_database(self, backup_id: str) -> None:
+        if self.system_id in {"", backup_id}:
+            return
+
+        problem = (
+            f"the backup has the system identifier {backup_id}, and the database {self.system_id}"
+        )
+        if self.plan.target_time:
+            raise Inconclusive(
+                f"{problem}: it is of another database, or from before a major upgrade",
+                remedy="use the store that the database archives to, and a target time after its last major upgrade",
+            )
+        raise DefectiveBackup(Defect.WRONG_SERVER, problem)
 
     def _open_archive(self, workspace: Workspace) -> BackupArchive:
         if self.plan.pgbackrest:

@@ -124,7 +124,7 @@ class PostgresBackup:
 
     def _crunchy_system_id(self, cluster: Cluster | None, findings: list[Finding]) -> str:
         """Every PostgresCluster has the stanza `db`, so only the identifier shows that a repository is its own."""
-        if cluster is None or self.plan.ref.kind != crunchy.KIND or self.plan.target_time:
+        if cluster is None or self.plan.ref.kind != crunchy.KIND:
             return ""
 
         try:
@@ -139,8 +139,7 @@ class PostgresBackup:
         if plan.needs_cluster:
             plan = plan.model_copy(update={"barman": source.complete(plan.barman or BarmanPlan())})
 
-        # A target time may be before a major upgrade, which changes the identifier.
-        return PostgresRecovery(plan, "" if plan.target_time else source.system_id)
+        return PostgresRecovery(plan, source.system_id)
 
     def _judge_recovered(self, recovery: PostgresRecovery, source: SourceCluster | None) -> Finding:
         """The data is intact, so only its age can fail."""

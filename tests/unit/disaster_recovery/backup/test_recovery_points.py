@@ -418,6 +418,9 @@ RESTIC = "restic -r s3:s3.amazonaws.com/b"
         (f"{DUMP} --schema-only | {UPLOAD}", "FAILED"),
         (f"pg_dumpall -h db -g | gzip | {UPLOAD}", "FAILED"),
         (f"{DUMP} shop > /dev/null", "FAILED"),
+        (f"{DUMP} > /tmp/a", "FAILED"),
+        (f"{DUMP} > /tmp/a; aws s3 cp /tmp/a s3://dumps/a", "PASSED"),
+        (f"bash -euo pipefail -c '{DUMP} --schema-only | {UPLOAD}'", "FAILED"),
         (f"{DUMP} shop > /backup/$(date +%F).sql\n# {UPLOAD}", "FAILED"),
         (f"{DUMP} shop > /tmp/a; /send.sh -v", "NOT_EVALUATED"),
         ("aws s3 cp s3://dumps/db - | psql -h db", "NOT_EVALUATED"),
@@ -450,6 +453,54 @@ def test_a_job_that_does_not_mount_all_files_does_not_pass(mounts):
     partial = job("aws s3 sync /db s3://b", mounted("db"), image="tools", volumeMounts=mounts)
     rows, _ = result_of(*DB, partial)
     assert rows["db"].status == "unknown"
+
+
+@pytest.mark.parametrize(
+    ("script", "status"),
+    [
+        ("tar czf /tmp/$(date +%F).tgz /mnt/db", "no-backup"),
+        ("tar -cf - /mnt/db | gzip > /tmp/a", "no-backup"),
+        ("cp -a /mnt/db /backup", "no-backup"),
+        ("tar czf /tmp/a /mnt/db; /send.sh", "unknown"),
+        ("tar czf /mnt/db/a /mnt/db/files", "in-cluster"),
+        ("tar czf /tmp/a /mnt/db; mv /tmp/a /mnt/db 2>/dev/null", "in-cluster"),
+        ("tar czf /tmp/a /mnt/db; aws s3 cp /tmp/a s3://b", "backed-up"),
+    ],
+)
+def test_a_copy_of_files_is_judged_by_its_path(script, status):
+    rows, _ = result_of(*DB, job(script, mounted("db"), image="tools"))
+    assert rows["db"].status == status
+
+
+def test_a_copy_of_a_read_only_claim_must_leave_the_container():
+    mounts = [{"name": "db", "mountPath": "/db", "readOnly": True}]
+    local = job("tar czf /tmp/a /db", mounted("db"), image="tools", volumeMounts=mounts)
+    _, findings = result_of(*DB, local)
+    assert findings["db"].code == "backup-blocked"
+
+
+K8UP_ELSEWHERE = make("k8up.io/v1/Schedule", namespace="blog")
+
+
+@pytest.mark.parametrize(("has_backup_job", "code"), [(False, "same-storage"), (True, "")])
+def test_a_snapshot_job_of_longhorn_needs_a_backup_job(has_backup_job, code):
+    spec = {"task": "snapshot", "groups": ["default"], "cron": "@daily"}
+    snapshot_job = make("longhorn.io/v1beta2/RecurringJob", "snapshots", spec=spec)
+    objects = longhorn("nfs://10.9.9.9:/b")
+    others = [obj for obj in objects if has_backup_job or obj["kind"] != "RecurringJob"]
+
+    _, findings = result_of(*others, snapshot_job, K8UP_ELSEWHERE)
+    assert findings["db"].code == code
+
+
+@pytest.mark.parametrize(
+    ("others", "code"), [(DB, "schedule-inactive"), (snapshots("ebs.csi.aws.com"), "")]
+)
+def test_a_snapshot_that_is_not_ready_matters_only_without_ready_ones(others, code):
+    spec = {"source": {"persistentVolumeClaimName": "db"}}
+    stuck = make("snapshot.storage.k8s.io/v1/VolumeSnapshot", "stuck", spec=spec, age=DAY)
+    _, findings = result_of(*others, stuck, K8UP_ELSEWHERE)
+    assert findings["db"].code == code
 
 
 def test_snapshots_of_an_earlier_claim_with_the_same_name_do_not_pass():

@@ -210,17 +210,22 @@ def test_a_link_out_of_the_workspace_is_removed(tmp_path):
     assert (workspace.data / "pg_wal").resolve(strict=True).parent == workspace.data
 
 
-def test_the_backup_of_a_postgrescluster_must_have_its_system_identifier(monkeypatch):
+@pytest.mark.parametrize(
+    ("target", "verdict"),
+    [({}, Verdict.FAILED), ({"target_time": "2026-03-01T00:00:00Z"}, Verdict.INCONCLUSIVE)],
+)
+def test_the_backup_of_a_postgrescluster_must_have_its_system_identifier(
+    monkeypatch, target, verdict
+):
     database = {"metadata": SOURCE, "status": {"patroni": {"systemIdentifier": "7001"}}}
-    expected = []
     monkeypatch.setattr(ClusterObjects, "list", lambda *_: [database])
     monkeypatch.setattr(
-        PostgresRecovery, "run", lambda recovery, *_: expected.append(recovery.system_id)
+        PostgresRecovery, "run", lambda recovery, *_: recovery._require_same_database("7002")
     )
     plan = PostgresBackupPlan(
-        name="shop", source={**SOURCE, "kind": "PostgresCluster"}, barman=STORE
+        name="shop", source={**SOURCE, "kind": "PostgresCluster"}, barman=STORE, **target
     )
 
-    PostgresBackup(plan, Path(), 3600).recover(SimpleNamespace(name="prod"), lambda: None)
+    result = PostgresBackup(plan, Path(), 3600).recover(SimpleNamespace(name="prod"), lambda: None)
 
-    assert expected == ["7001"]
+    assert result.restore.verdict is verdict
