@@ -151,7 +151,7 @@ DECLARED: tuple[str, ...] = (
     "RST-JOB-",
     "RST-PGR-",
     "RST-COV-",
-    "RST-CLU-003",
+    "RST-CLU-",
     "FLT-DRF-",
     "FLT-FED-",
     "FLT-DNS-",

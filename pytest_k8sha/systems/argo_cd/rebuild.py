@@ -33,7 +33,9 @@ def _declarations(objects: ClusterObjects) -> Iterator[Declaration]:
     applications = objects.list("argoproj.io", "Application")
     for application in applications:
         ref = ObjectRef.of(application)
-        resources = value_at(application, "status.resources") or []
+        # Each field of an entry is optional.
+        entries = value_at(application, "status.resources") or []
+        resources = [entry for entry in entries if entry.get("kind") and entry.get("name")]
         if _is_local(application):
             yield from _applied(application, resources)
 

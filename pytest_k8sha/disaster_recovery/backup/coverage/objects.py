@@ -10,7 +10,7 @@ from pytest_k8sha.clusters.providers.twin import origin
 from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
 from pytest_k8sha.clusters.providers.twin.snapshot import remedy_for
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.errors import ApiError, NotEvaluated
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 
 if TYPE_CHECKING:
@@ -22,6 +22,7 @@ T = TypeVar("T")
 
 REDACTED = "are redacted in this copy; check the cluster itself, or take a new snapshot"
 """Ends the reason why settings with a placeholder cannot be judged."""
+GRANT_ACCESS = "apply the role that `k8sha rbac` prints; for a snapshot, then take a new one"
 
 
 class ClusterObjects:
@@ -79,6 +80,11 @@ class ClusterObjects:
     @cached_property
     def _source(self) -> Object:
         return origin.facts_of(self.cluster.snapshot.list("v1", "Namespace"))
+
+
+def lacks_access(error: Exception) -> bool:
+    """Whether `ClusterObjects.list` failed because the role or the snapshot does not include the kind."""
+    return isinstance(error, NotEvaluated) or (isinstance(error, ApiError) and error.status == 403)
 
 
 def is_redacted(value: object) -> bool:

@@ -113,7 +113,7 @@ def _used(
     origin = origins.of(ref, obj)
     if obj is None and origin.answer is Answer.NO and ref not in origins.generated:
         unread = SECRETS_UNREAD if ref.kind == "Secret" else "the ConfigMaps were not read"
-        if _may_be_generated(origins, ref, users, neighbours):
+        if origins.unread or _may_be_generated(origins, ref, users, neighbours):
             return Finding.skipped(ref, f"a chart or an operator may create it; {unread}")
         origin = Origin(Answer.NO, f"no GitOps source lists it ({unread})")
 

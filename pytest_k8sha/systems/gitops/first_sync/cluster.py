@@ -19,6 +19,7 @@ from pytest_k8sha.core.kubernetes.owners import owner_references
 from pytest_k8sha.core.kubernetes.patches import merge
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.text import plural_of
+from pytest_k8sha.disaster_recovery.backup.coverage.objects import lacks_access
 from pytest_k8sha.systems.gitops.first_sync import argo_cd, generated
 from pytest_k8sha.systems.gitops.first_sync.model import (
     APPLICATION,
@@ -61,6 +62,8 @@ class ClusterReader:
 
     def __init__(self, objects: ClusterObjects) -> None:
         self.unread: list[str] = []
+        self.withheld: list[str] = []
+        """Those of ``unread`` that are custom resources which the role or the snapshot does not include."""
         self._objects = objects
         self._lists: dict[tuple[str, str], dict[Key, Object]] = {}
 
@@ -90,8 +93,11 @@ class ClusterReader:
         if kind not in self._lists:
             try:
                 objects = self._objects.list(*kind)
-            except (RequestError, NotEvaluated):
-                self.unread.append(f"the objects of the kind {kind[1]}")
+            except (RequestError, NotEvaluated) as error:
+                name = f"the objects of the kind {kind[1]}"
+                self.unread.append(name)
+                if kind not in _BUILT_IN and lacks_access(error):
+                    self.withheld.append(name)
                 objects = []
 
             self._lists[kind] = {

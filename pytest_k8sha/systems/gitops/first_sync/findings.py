@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.text import listed
+from pytest_k8sha.disaster_recovery.backup.coverage.objects import GRANT_ACCESS
 from pytest_k8sha.systems.gitops.first_sync.analysis import problems_of
 from pytest_k8sha.systems.gitops.first_sync.cluster import ClusterReader, sign_of_bootstrap
 from pytest_k8sha.systems.gitops.first_sync.model import APPLICATION, Resource
@@ -49,12 +50,20 @@ def findings_of(objects: ClusterObjects) -> Iterator[Finding]:
     failed = {problem.sync for problem in problems}
     for sync in installation.syncs.values():
         if sync not in failed:
-            yield _without_deadlock(sync, installation)
-    if unread:
-        yield Finding.inconclusive(
-            "the order of the first sync",
-            f"it also depends on {listed(unread)}, which could not be read",
-        )
+            finding = _without_deadlock(sync, installation)
+            # What was not read may hide a cycle.
+            if not (unread and finding.is_passed):
+                yield finding
+
+    if not unread:
+        return
+
+    subject = "the order of the first sync"
+    reason = f"it also depends on {listed(unread)}, which could not be read"
+    if set(unread) <= set(reader.withheld):
+        yield Finding.skipped(subject, f"{reason}; {GRANT_ACCESS}")
+    else:
+        yield Finding.inconclusive(subject, reason)
 
 
 def _kinds_to_read(problems: list[SyncProblem]) -> Iterator[tuple[str, str]]:

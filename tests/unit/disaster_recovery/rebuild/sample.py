@@ -19,7 +19,7 @@ PROBLEM, SUGGESTION = "problem", "suggestion"
 
 
 def findings(check, *objects, forbidden=""):
-    """Runs a check. The login may not list the kind ``forbidden``."""
+    """Runs a check. The login may not list the kinds in ``forbidden``."""
     declared = {obj["metadata"]["name"] for obj in objects if obj["kind"] == "Namespace"}
     used = {obj["metadata"].get("namespace", "default") for obj in objects}
     stored = [*objects, *(resource("Namespace", name) for name in sorted(used - declared))]
@@ -41,7 +41,7 @@ def failures(check, *objects, forbidden=""):
 
 def _cluster(stored, forbidden):
     def of_kind(group, kind):
-        if kind == forbidden:
+        if kind in forbidden.split():
             raise ApiError(403, method="GET", path=kind)
         return [obj for obj in stored if (group_of(obj), obj["kind"]) == (group, kind)]
 

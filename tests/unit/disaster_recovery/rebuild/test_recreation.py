@@ -256,3 +256,12 @@ def test_the_list_of_secrets_keeps_no_annotation_with_their_values():
     data_keys._keep_keys(page)
 
     assert "hunter2" not in str(page)
+
+
+def test_a_resource_of_an_application_may_have_no_name():
+    assert failures(*WEB, SECRET, application({"kind": "Job", "hook": True})) == HAND_MADE
+
+
+def test_a_secret_whose_generator_may_not_be_listed_is_not_reported():
+    objects = [*WEB, kustomization(), *from_vault("https://vault.example.com")]
+    assert not failures(*objects, forbidden="Secret ExternalSecret")

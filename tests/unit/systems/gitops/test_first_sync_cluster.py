@@ -5,7 +5,7 @@ from unittest.mock import Mock
 import pytest
 
 from pytest_k8sha.clusters.providers.twin.redaction import redact
-from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.errors import ApiError, NotEvaluated
 from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.core.kubernetes.patches import merge
 from pytest_k8sha.systems.gitops.first_sync.findings import findings_of
@@ -82,7 +82,11 @@ def test_a_resource_beside_its_release_fails_unless_the_crd_is_older(judge, mont
 
 @pytest.mark.parametrize(
     ("unreadable", "expected"),
-    [("", ("failed", "object-too-late:base")), ("Deployment", ("inconclusive", ""))],
+    [
+        ("", ("failed", "object-too-late:base")),
+        ("Deployment", ("inconclusive", "")),
+        ("ExternalSecret", ("not evaluated", "")),
+    ],
 )
 def test_a_workload_that_waits_for_a_later_secret_never_passes(judge, unreadable, expected):
     apps = with_inventory(kustomization("apps", wait=True), workload())
@@ -137,3 +141,16 @@ def test_the_hooks_of_the_last_sync_are_followed(judge):
         "syncResult": {"resources": [entry(job, hookType="PreSync")]}
     }
     assert judge(apps, job) == [("failed", "object-too-late:apps")]
+
+
+def test_no_sync_passes_while_a_kind_may_not_be_listed():
+    def of_kind(_group, kind):
+        if kind == "ExternalSecret":
+            raise ApiError(403, method="GET", path=kind)
+        return (
+            [with_inventory(kustomization("apps"), EXTERNAL_SECRET)]
+            if kind == "Kustomization"
+            else []
+        )
+
+    assert [str(each.verdict) for each in findings_of(Mock(list=of_kind))] == ["not evaluated"]
