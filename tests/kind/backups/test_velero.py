@@ -149,7 +149,9 @@ def test_the_mutant_fails_its_checks(
     """A hook that fails, and a volume that comes back empty though the backup is Completed."""
     name, answers = str(mutant.name), {}
     for check in mutant.checks:
-        answer = answers[check] = velero.ask(tmp_path, check, namespaces=[name], backup=name)
+        answer = answers[check] = velero.ask(
+            tmp_path, check, namespaces=[name], backup=name, **mutant.plan
+        )
         matrix.put(check, f"velero-pods/{name}", str(answer.verdict))
         assert answer.verdict is Verdict.FAILED, answer.reason
     detection.assert_detected(mutant, answers)
