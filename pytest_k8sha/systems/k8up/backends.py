@@ -22,7 +22,7 @@ class Backend:
     """The backend of ``spec.backup``, with the defaults of its Schedule."""
 
     def __init__(self, schedule: Object) -> None:
-        self._schedule = schedule["spec"]
+        self._schedule = schedule.get("spec") or {}
         self._namespace = schedule["metadata"]["namespace"]
 
         # A PodConfig can add volumes and labels to the backup pod.

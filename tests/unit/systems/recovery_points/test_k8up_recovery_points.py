@@ -6,6 +6,7 @@ import pytest
 
 from pytest_k8sha.clusters.providers.twin.redaction import redact
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import State
+from pytest_k8sha.systems.k8up.backends import Backend
 from pytest_k8sha.systems.k8up.backup_tools import BACKUP_TOOLS
 from tests.unit.rules.workloads.test_health import DAY, HOUR, ago, make
 from tests.unit.systems.recovery_points.sample import (
@@ -153,3 +154,7 @@ def test_only_a_successful_restore_of_this_data_is_shown(snapshot_id, reason, ex
 )
 def test_a_policy_that_is_newer_than_the_last_success_can_block_the_upload(port, age, state):
     assert answer([*GOOD, egress_policy(port, age)]).state is state
+
+
+def test_a_schedule_without_a_spec_needs_no_secret():
+    assert Backend({"metadata": {"name": "empty", "namespace": "shop"}}).secrets() == []
