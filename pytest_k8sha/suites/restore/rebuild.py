@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.rules import Rules
     from pytest_k8sha.rules.workloads.restarts.admission import Admission
 
+_NO_ACCESS = "no-access"
 _POD_SECURITY_MINOR = 25
 """Manifests name no version of Kubernetes, so they are judged by the first stable Pod Security Standards."""
 
@@ -97,11 +98,18 @@ def check_recreation(cluster: Cluster, namespaces: list[str], judge: Judge) -> N
 
     workloads = inventory.read(cluster, namespaces)
     origins = Origins(ClusterObjects(cluster))
-    for system, reason in origins.unread.items():
-        judge.skipped(ObjectRef.for_name(f"the objects of {system}"), reason)
+    for system, cause in origins.unread.items():
+        judge.add([_unread(ObjectRef.for_name(f"the objects of {system}"), cause)])
 
     prerequisites = Prerequisites(origins, workloads)
-    for finding in (*prerequisites.objects(), *prerequisites.servers()):
+    needed: list[Finding] = []
+    try:
+        needed.extend(prerequisites.objects())
+        needed.extend(prerequisites.servers())
+    except (NotEvaluated, RequestError) as error:
+        judge.add([_unread(ObjectRef.for_name("the keys and servers of a rebuild"), error)])
+
+    for finding in needed:
         # Keys are often in kube-system, which other checks leave out.
         if not namespaces or (finding.object and finding.object.namespace in namespaces):
             judge.add([finding])
@@ -116,6 +124,8 @@ def check_recreation(cluster: Cluster, namespaces: list[str], judge: Judge) -> N
         if not judge.findings:
             raise NotEvaluated(reason)
         judge.skipped(ObjectRef.for_name("workloads"), reason)
+
+    _require_access(judge.findings)
 
 
 def _on_manifests(applied: ManifestSet) -> Iterator[Finding]:
@@ -243,6 +253,7 @@ def check_recovery(cluster: Cluster, namespaces: list[str], judge: Judge) -> Non
         if not namespace or inventory.is_judged(namespace, namespaces):
             judge.add([finding])
 
+    _require_access(judge.findings)
     if not judge.findings:
         raise NotEvaluated(
             "no backup of CloudNativePG, K8up, Velero or VolSync needs a recovery pod"
@@ -270,15 +281,32 @@ def _recoveries(
             yield from support.recovery_settings(source)
             for pod in support.recovery_pods(source):
                 yield from _judge_pod(pod, admission, network)
-        except NotEvaluated as error:
-            yield Finding.skipped(subject, str(error))
-        except RequestError as error:
-            yield Finding.inconclusive(subject, str(error))
+        except (NotEvaluated, RequestError) as error:
+            yield _unread(subject, error)
         except (AttributeError, KeyError, TypeError, ValueError):
             # No schema has validated the custom resources of manifests, so a field can have any type.
             if source.cluster:
                 raise
             yield Finding.inconclusive(subject, "a field is missing, or has an unexpected type")
+
+
+def _unread(subject: ObjectRef, error: Exception) -> Finding:
+    """Skips what the role or the snapshot does not include. Any other error is inconclusive."""
+    from pytest_k8sha.disaster_recovery.backup.coverage.objects import GRANT_ACCESS, lacks_access
+
+    if not lacks_access(error):
+        return Finding.inconclusive(subject, str(error))
+
+    has_remedy = isinstance(error, NotEvaluated)
+    reason = str(error) if has_remedy else f"{error}; {GRANT_ACCESS}"
+    return replace(Finding.skipped(subject, reason), code=_NO_ACCESS)
+
+
+def _require_access(findings: Collection[Finding]) -> None:
+    """Raises `NotEvaluated` if the check would pass although it lacks access to something."""
+    reasons = [finding.seen for finding in findings if finding.code == _NO_ACCESS]
+    if reasons and not any(finding.is_failed or finding.is_inconclusive for finding in findings):
+        raise NotEvaluated(reasons[0])
 
 
 def _judge_pod(
@@ -299,4 +327,4 @@ def _judge_pod(
         yield from network().findings(pod)
         yield from pod_admission.findings(admission(), pod)
     except (RequestError, Inconclusive, NotEvaluated) as error:
-        yield Finding.inconclusive(pod.subject, str(error))
+        yield _unread(pod.subject, error)

@@ -60,13 +60,13 @@ class Origins:
         self.objects = objects
         self.configuration = objects.shared(Configuration)
         self._by_uid = cache(self._list_by_uid)
-        self.unread: dict[str, str] = {}
+        self.unread: dict[str, Exception] = {}
         self._declarations: list[Declaration] = []
         for system, support in support_for({group for group, _ in objects.kinds}):
             try:
                 self._declarations.extend(support.declarations(objects))
             except (RequestError, NotEvaluated) as error:
-                self.unread[system.name] = str(error)
+                self.unread[system.name] = error
 
         self.backups = self.declared(ObjectBackup)
         self.generated = {each.ref: each for each in self.declared(GeneratedSecret)}

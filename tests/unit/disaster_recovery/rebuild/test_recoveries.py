@@ -322,3 +322,11 @@ def test_a_promotion_token_is_reported_once_it_was_used(copy, used, expected):
     promoted["status"] = {"lastPromotionToken": used}
 
     assert failures(copy(promoted)) == expected
+
+
+def test_a_kind_that_the_role_lacks_is_skipped():
+    objects = [volsync("Source"), volsync("Destination")]
+
+    found = sample.findings(check_recovery, *objects, forbidden="ReplicationDestination")
+
+    assert [str(finding.verdict) for finding in found] == ["not evaluated"]

@@ -6,6 +6,7 @@ import pytest
 
 from pytest_k8sha.clusters.kube.listing import data_keys
 from pytest_k8sha.clusters.providers.twin.redaction import redact
+from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.suites.restore.rebuild import check_recreation
 from tests.unit.addon_clusters import config_map, resource
 from tests.unit.disaster_recovery.rebuild import sample
@@ -265,3 +266,18 @@ def test_a_resource_of_an_application_may_have_no_name():
 def test_a_secret_whose_generator_may_not_be_listed_is_not_reported():
     objects = [*WEB, kustomization(), *from_vault("https://vault.example.com")]
     assert not failures(*objects, forbidden="Secret ExternalSecret")
+
+
+def test_routes_that_may_not_be_listed_leave_the_workloads_judged():
+    route = resource("Route.route.openshift.io", "shop/web")
+    assert failures(*WEB, SECRET, application(), route, forbidden="Route") == HAND_MADE
+
+
+def test_the_check_does_not_pass_without_knowing_of_a_sealing_key():
+    def check(*arguments):
+        with pytest.raises(NotEvaluated):
+            check_recreation(*arguments)
+
+    found = sample.findings(check, *WEB, *sealed_secrets(), forbidden="SealedSecret Secret")
+
+    assert any(finding.is_passed for finding in found)
