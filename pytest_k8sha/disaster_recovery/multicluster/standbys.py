@@ -7,12 +7,13 @@ replicas. A staging cluster can look like that too, so `pair` looks for what tel
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.dependencies.routes import GATEWAY_API, route_references
-from pytest_k8sha.core.kubernetes.objects import group_of, labels_of, value_at
+from pytest_k8sha.core.kubernetes.objects import annotations_of, group_of, labels_of, value_at
 from pytest_k8sha.rules.workloads.namespaces import is_add_on
 from pytest_k8sha.rules.workloads.scaling import scale_to_zero
 
@@ -26,6 +27,10 @@ _TEST_ENVIRONMENT = re.compile(
 _STANDBY_NAME = re.compile(r"(?<![a-z])(dr|standby|secondary|passive|failover|recovery)(?![a-z])")
 _ROLES = ("primary", "main", "replica", "standby", "secondary", "dr")
 _ENVIRONMENT_LABELS = ("env", "environment", "stage")
+_DOWNSCALER = re.compile(r"kube-green|downscaler")
+"""Matches the images, API groups, field managers and annotations of tools that stop workloads outside working hours."""
+_GENERIC_HOST = re.compile(r"\*.*|.*\.local|(.*\.)?localhost")
+"""Matches the hosts that unrelated clusters can share."""
 
 
 @dataclass(frozen=True)
@@ -60,13 +65,14 @@ def pair(
     *,
     is_declared: bool,
     links: Sequence[ReplicaLink] = (),
+    standby_api_groups: Collection[str] = (),
 ) -> Pairing:
     """Pairs each workload that has replicas in the primary. Without pairs, an undeclared cluster is no standby."""
     pairing = Pairing(primary_name, standby_name, is_declared)
     counterparts = {str(workload): workload for workload in standby.workloads}
     names = set(map(str, primary.workloads))
     unpaired = [workload for workload in standby.workloads if str(workload) not in names]
-    signs = _Signs(pairing, primary, standby)
+    signs = _Signs(pairing, primary, standby, standby_api_groups)
 
     for workload in filter(_has_replicas, primary.workloads):
         counterpart = counterparts.get(str(workload))
@@ -103,16 +109,20 @@ def may_be_standby(inventory: Inventory) -> bool:
 class _Signs:
     """Decides which workloads of an undeclared cluster are on standby."""
 
-    def __init__(self, pairing: Pairing, primary: Inventory, standby: Inventory) -> None:
+    def __init__(
+        self, pairing: Pairing, primary: Inventory, standby: Inventory, api_groups: Collection[str]
+    ) -> None:
         self._pairing = pairing
         self._primary = primary
         self._standby = standby
+        self._api_groups = api_groups
 
         # Databases and add-ons run in a standby too, so only the other workloads show whether a cluster is in use.
         running = {str(workload) for workload in primary.workloads if _has_replicas(workload)}
-        shared = [w for w in standby.workloads if str(w) in running and _is_application(w)]
-        active = sum(map(_has_replicas, shared))
-        self._is_in_use = active > max(len(shared) - active, 1)
+        applications = list(filter(_is_application, standby.workloads))
+        active = sum(map(_has_replicas, applications))
+        stopped = [w for w in applications if str(w) in running and not w.replicas]
+        self._is_in_use = active > max(len(stopped), 1)
 
     def add(self, workload: Workload, counterpart: Workload | None) -> None:
         name = self._pairing.standby
@@ -139,16 +149,37 @@ class _Signs:
     def _doubt(self, workload: Workload, counterpart: Workload) -> str:
         primary_hosts = set(_hosts(self._primary, workload.namespace))
         standby_hosts = set(_hosts(self._standby, workload.namespace))
-        if primary_hosts & standby_hosts or _STANDBY_NAME.search(self._pairing.standby):
+        shares_host = any(
+            not _GENERIC_HOST.fullmatch(host) for host in primary_hosts & standby_hosts
+        )
+        if shares_host or _STANDBY_NAME.search(self._pairing.standby):
             return ""
 
-        if primary_hosts and standby_hosts:
+        if primary_hosts and standby_hosts and primary_hosts != standby_hosts:
             return "its routes have other hosts"
         if _images(workload) != _images(counterpart):
             return "it has other images"
         if self._is_in_use:
-            return "most workloads run in both clusters"
+            return "most of its workloads run"
+        if self._downscaler:
+            return f"{self._downscaler} may have stopped its workloads outside working hours"
         return ""
+
+    @cached_property
+    def _downscaler(self) -> str:
+        """Names what may scale down any workload of the cluster on a schedule; empty if nothing is known to."""
+        names = list(self._api_groups)
+        for workload in self._standby.workloads:
+            names += _images(workload)
+
+        namespaces = self._standby.indexes.objects_by_name("", "Namespace", "") or {}
+        for name, namespace in namespaces.items():
+            names += annotations_of(namespace)
+            if cron_job := _scaling_cron_job(self._standby, name):
+                return f"CronJob {name}/{cron_job}"
+
+        tool = _DOWNSCALER.search(" ".join(names))
+        return tool[0] if tool else ""
 
 
 def _replica(
@@ -215,14 +246,24 @@ def _is_application(workload: Workload) -> bool:
 
 def _scaler(inventory: Inventory, workload: Workload) -> str:
     """Names what stops a workload while it is idle, or at night; empty if nothing is known to."""
-    indexes = inventory.indexes
-    cron_jobs = indexes.objects_by_name("batch", "CronJob", workload.namespace) or {}
+    if cron_job := _scaling_cron_job(inventory, workload.namespace):
+        return f"CronJob {cron_job} scales workloads on a schedule"
+
+    for entry in workload.obj["metadata"].get("managedFields") or ():
+        if _DOWNSCALER.search(entry.get("manager", "")):
+            return f"{entry['manager']} scales it on a schedule"
+
+    return scale_to_zero.intended(inventory.indexes, workload)
+
+
+def _scaling_cron_job(inventory: Inventory, namespace: str) -> str:
+    """Returns the name of a CronJob that sets replicas; empty if the namespace has none."""
+    cron_jobs = inventory.indexes.objects_by_name("batch", "CronJob", namespace) or {}
     for name, cron_job in cron_jobs.items():
         is_active = not value_at(cron_job, "spec.suspend")
         if is_active and "--replicas" in str(value_at(cron_job, "spec.jobTemplate")):
-            return f"CronJob {name} scales workloads on a schedule"
-
-    return scale_to_zero.intended(indexes, workload)
+            return name
+    return ""
 
 
 def _test_environments(cluster: str, inventory: Inventory, workload: Workload) -> set[str]:

@@ -136,6 +136,7 @@ NO_STANDBYS = {
     "downscaler": [without_secret(annotations={"downscaler/original-replicas": "1"})],
     "knative": [without_secret(labels={"serving.knative.dev/revision": "web"})],
     "keda": [without_secret(), autoscaler(1, "keda-hpa-web", ownerReferences=[SCALED_OBJECT])],
+    "kube-green": [without_secret(managedFields=[{"manager": "kube-green"}])],
     "cron": [
         without_secret(),
         manifest("batch/v1", "CronJob", "shop/night", spec={"jobTemplate": SCALE_DOWN}),
@@ -152,6 +153,53 @@ def test_another_environment_is_left_out(case):
 def test_the_name_of_a_test_cluster_counts_unless_it_is_declared(name):
     assert outcome(RUNNING, [web(0)], name=name, declared=False) == {"not evaluated"}
     assert outcome(RUNNING, [web(0)], name=name) == {"passed"}
+
+
+def running(path, image="tool:1"):
+    return workload("Deployment", path, {"containers": [{"name": "a", "image": image}]}, replicas=1)
+
+
+IN_USE = [running("team/api"), running("team/cart")]
+SIGNS_OF_STAGING = {
+    "controller": [running("tools/night", "ghcr.io/kube-green/kube-green:0.7.0")],
+    "namespace": [
+        obj("Namespace", "shop", {}, namespace="", annotations={"downscaler/uptime": "never"})
+    ],
+    "central schedule": [
+        manifest("v1", "Namespace", "tools"),
+        manifest("batch/v1", "CronJob", "tools/night", spec={"jobTemplate": SCALE_DOWN}),
+    ],
+    "its own workloads run": IN_USE,
+}
+
+
+@pytest.mark.parametrize("case", SIGNS_OF_STAGING)
+def test_a_cluster_that_sleeps_or_is_in_use_has_no_problem_unless_it_is_declared(case):
+    standby = [without_secret(), *SIGNS_OF_STAGING[case]]
+
+    assert outcome(RUNNING, standby, declared=False) == {"missing-object:Secret/login?"}
+    assert outcome(RUNNING, standby) == {"missing-object:Secret/login"}
+
+
+@pytest.mark.parametrize(
+    ("host", "has_doubt"),
+    [("shop.example.com", False), ("*.example.com", True), ("web.local", True)],
+)
+def test_only_a_host_of_the_primary_outweighs_the_api_of_a_downscaler(host, has_doubt):
+    route = ingress("shop/web", host)
+    _, east = cluster("east", [*RUNNING, route])
+    _, west = cluster("west", [web(0), route])
+
+    pairing = standbys.pair(
+        "east",
+        east.inventory,
+        "west",
+        west.inventory,
+        is_declared=False,
+        standby_api_groups=["kube-green.com"],
+    )
+
+    assert [bool(pair.doubt) for pair in pairing.pairs] == [has_doubt]
 
 
 def test_a_failure_of_another_version_is_a_suggestion():

@@ -115,10 +115,11 @@ def judge_standby(
     have another name; its Services are then not compared.
 
     In any other cluster, only the workloads at 0 replicas count. These are left out: what KEDA,
-    Knative, kube-downscaler or a CronJob of its namespace scales, and what has a word
+    Knative, kube-downscaler, kube-green or a CronJob of its namespace scales, and what has a word
     such as `staging` in the name of one cluster, in a host, or in a label `env`, `environment` or
-    `stage`. Failures are only suggestions if the images or hosts differ, or if most workloads run
-    in both clusters, unless they share a host or the name has a word such as `dr` or `standby`.
+    `stage`. Failures are only suggestions if the images or hosts differ, if most of the cluster's
+    Deployments run, or if it has kube-green, a downscaler or such a CronJob anywhere,
+    unless the clusters share a host or the name has a word such as `dr` or `standby`.
     With more than five clusters, `k8sha nightly --whatif` compares only declared standbys.
 
     These are suggestions too: data that has no volume in the standby, or whose zone, class or
@@ -157,6 +158,7 @@ def _pairings(
     if not primaries.is_declared and not standbys.may_be_standby(own):
         return
 
+    groups = sorted({kind.group for kind in cluster.client.discovery.preferred})
     for name in primaries.names:
         try:
             primary = primaries.open(name)
@@ -168,7 +170,12 @@ def _pairings(
             continue
 
         pairing = standbys.pair(
-            name, workloads, cluster.name, own, is_declared=primaries.is_declared
+            name,
+            workloads,
+            cluster.name,
+            own,
+            is_declared=primaries.is_declared,
+            standby_api_groups=groups,
         )
         if pairing.missing:
             from pytest_k8sha.disaster_recovery.multicluster.replicas import links
