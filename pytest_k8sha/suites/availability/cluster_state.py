@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection
 from functools import cache, partial
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.kube.listing import without_history
 from pytest_k8sha.clusters.kube.listing.data_keys import list_keys
 from pytest_k8sha.clusters.kube.listing.summaries import Summaries, summarize
 from pytest_k8sha.clusters.providers.twin import origin
@@ -123,8 +124,10 @@ def _list_all(lists: Snapshot, kind: Kind) -> Summaries:
     if _is_kept_whole(kind):
         return Summaries(lists.list(*key), lists.listed_at[key])
 
-    is_read_again = not _read_for_restores().isdisjoint({kind.qualified, f"*.{kind.group}"})
-    cached = lists.list(*key) if is_read_again else lists.cached(*key)
+    if key not in lists.summaries:
+        _cache_for_restores(lists, kind)
+
+    cached = lists.cached(*key)
     if cached is not None:
         return Summaries([summarize(obj, *key) for obj in cached], lists.listed_at[key])
 
@@ -138,6 +141,13 @@ def _list_all(lists: Snapshot, kind: Kind) -> Summaries:
             objects = _request(lists, kind)
         lists.summaries[key] = Summaries(objects, started)
     return lists.summaries[key]
+
+
+def _cache_for_restores(lists: Snapshot, kind: Kind) -> None:
+    if kind.qualified in without_history.RESOURCES:
+        without_history.objects_of(lists, kind)
+    elif not _read_for_restores().isdisjoint({kind.qualified, f"*.{kind.group}"}):
+        lists.list(kind.api_version, kind.kind)
 
 
 def _request(lists: Snapshot, kind: Kind, namespace: str = "") -> list[Object]:

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from pytest_k8sha.clusters.kube.listing import without_history
 from pytest_k8sha.clusters.providers.twin import origin
 from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
 from pytest_k8sha.clusters.providers.twin.snapshot import remedy_for
@@ -58,6 +59,8 @@ class ClusterObjects:
             return []
 
         self.require_copied(served.qualified)
+        if served.qualified in without_history.RESOURCES:
+            return without_history.objects_of(self.cluster.snapshot, served)
         return self.cluster.snapshot.list(served.api_version, kind)
 
     def require_copied(self, resource: str) -> None:

@@ -53,6 +53,9 @@ _BUILT_IN = (
 )
 """The built-in kinds whose content affects the order. Of the others, the names in the inventories are enough."""
 
+MAX_REMOTE_OBJECTS = 50_000
+"""How many objects of other clusters are followed. A hub can deploy millions, and each takes about 2 kB."""
+
 _HEAD_START = 60.0
 """By how many seconds an object must be older than its sync to count as installed by something else."""
 
@@ -64,6 +67,7 @@ class ClusterReader:
         self.unread: list[str] = []
         self.withheld: list[str] = []
         """Those of ``unread`` that are custom resources which the role or the snapshot does not include."""
+        self.follows_other_clusters = True
         self._objects = objects
         self._lists: dict[tuple[str, str], dict[Key, Object]] = {}
 
@@ -71,10 +75,13 @@ class ClusterReader:
         """Also reads the objects of ``other_kinds``. Raises like `ClusterObjects.list` if syncs cannot be listed."""
         kinds = {*_BUILT_IN, *SYNC_KINDS, *generated.WITH_SETTINGS, *other_kinds}
         installation = Installation()
-        for kind in SYNC_KINDS:
-            for obj in self._objects.list(*kind):
-                sync = Sync(Resource(obj))
-                installation.syncs[sync.key] = sync
+        syncs = [Sync(Resource(obj)) for kind in SYNC_KINDS for obj in self._objects.list(*kind)]
+        remote_objects = sum(len(self._entries(sync)) for sync in syncs if sync.destination)
+        self.follows_other_clusters = remote_objects <= MAX_REMOTE_OBJECTS
+
+        for sync in syncs:
+            installation.syncs[sync.key] = sync
+            if self.follows_other_clusters or not sync.destination:
                 for key, entry in self._entries(sync).items():
                     is_read = key[:2] in kinds and not sync.destination
                     live = self._list(key[:2]).get(key) if is_read else None

@@ -22,6 +22,9 @@ _PASSED = (
     "none of its objects needs something that is deployed only after it. What Flux and Argo CD do not deploy is "
     "assumed to be there: Terraform, scripts and pipelines are not visible"
 )
+_TOO_MANY = (
+    "this cluster deploys too many objects to other clusters to follow them; lint the repository"
+)
 
 
 def findings_of(objects: ClusterObjects) -> Iterator[Finding]:
@@ -49,7 +52,9 @@ def findings_of(objects: ClusterObjects) -> Iterator[Finding]:
 
     failed = {problem.sync for problem in problems}
     for sync in installation.syncs.values():
-        if sync not in failed:
+        if sync.destination and not reader.follows_other_clusters:
+            yield Finding.skipped(sync.resource.obj, _TOO_MANY)
+        elif sync not in failed:
             finding = _without_deadlock(sync, installation)
             # What was not read may hide a cycle.
             if not (unread and finding.is_passed):

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from pytest_k8sha.clusters.kube.discovery import Kind
+from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, NotEvaluated
 from pytest_k8sha.core.kubernetes.objects import group_of
@@ -79,6 +80,8 @@ def _cluster(stored, forbidden):
     snapshot = SimpleNamespace(
         list=listed, current=listed, of_kind=of_kind, derived=lambda _, compute, **__: compute()
     )
+    lists = Snapshot(client)
+    vars(snapshot).update(client=client, cached=lists.cached, once=lists.once, summaries={})
     state = SimpleNamespace(provider="context")
     return SimpleNamespace(
         client=client,
