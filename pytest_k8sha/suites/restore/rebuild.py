@@ -54,6 +54,7 @@ def _of_cluster(code: str, what: str) -> Cause:
     remedy="Add the objects to Git or to a backup, and keep the keys of both outside the cluster.",
     controls=BACKUP,
     causes=[
+        Cause("not-recreated", "loss", "Nothing visible would recreate {object}"),
         _of_cluster("unmanaged-workload", "workloads that nothing visible would recreate"),
         _of_cluster("unmanaged-configuration", "configuration that nothing visible would recreate"),
         _of_cluster("decryption-key", "the only visible copy of a key that decrypts Secrets"),
@@ -158,6 +159,7 @@ def _on_manifests(applied: ManifestSet) -> Iterator[Finding]:
     remedy="Correct the policy or setting that the finding names, and then test a recovery.",
     controls=BACKUP,
     causes=[
+        Cause("recovery-would-stop", "loss", "The recovery of {object} would fail"),
         Cause(
             "recovery-connection-denied",
             "loss",

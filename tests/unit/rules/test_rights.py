@@ -47,6 +47,9 @@ SHARED_PACKAGES = re.compile(
 )
 """Packages that many modules import, and whose readings belong to other impacts or to each suite alike."""
 
+OPTIONAL_READS = {("pytest_k8sha.disaster_recovery.multicluster.replicas.passwords", "", "secrets")}
+"""What no role grants by default. Without the permission, the check names what it left out."""
+
 
 def role(*arguments: str) -> dict[str, Any]:
     result = invoke("rbac", *arguments)
@@ -136,7 +139,7 @@ def test_the_role_of_a_suite_allows_what_its_checks_read(suite):
 
     missing = {
         f"{module} reads {resource}.{group}"
-        for module, group, resource in read
+        for module, group, resource in read - OPTIONAL_READS
         if not allows(suite, group, resource)
     }
 

@@ -41,7 +41,10 @@ _TITLES = {
         "objectstores.barmancloud.cnpg.io",
         "postgresclusters.postgres-operator.crunchydata.com",
     ],
-    causes=[Cause(f"postgres-{code}", "loss", title, code=code) for code, title in _TITLES.items()],
+    causes=[
+        Cause("postgres-not-recovered", "loss", "The backup of {object} cannot be recovered"),
+        *(Cause(f"postgres-{code}", "loss", title, code=code) for code, title in _TITLES.items()),
+    ],
 )
 def check_recovery(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
     """For each backup under `postgres` in the restore plan, barman-cloud or pgBackRest restores the

@@ -127,7 +127,9 @@ def test_a_team_sees_only_its_rows_although_others_run_the_backups(model_of):
 
 
 def test_the_standby_answer_names_failures_and_what_it_left_out(model_of):
-    model = model_of(standby(shop="passed", payroll="failed"), coverage(point()))
+    # With only the checks of `k8sha whatif`, the terminal lists their findings instead.
+    other_check = result("passed", "AVL-WRK-001", "east")
+    model = model_of(standby(shop="passed", payroll="failed"), coverage(point()), other_check)
 
     for form in ("\n".join(Overview(model).all_lines()), html.render(model)):
         assert "Deployment payroll/web" in form

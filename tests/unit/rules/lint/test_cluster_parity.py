@@ -31,6 +31,7 @@ OTHER_RULE = {
     "AVL-CAL-001": "LNT-050",
     "AVL-HAP-001": "LNT-058",
     "AVL-KPL-001": "LNT-059",
+    "RST-CLU-003": "LNT-125",
     "TEN-ACC-008": "TEN-ACC-008",
     "TEN-QUO-003": "TEN-QUO-003",
     "TEN-ACC-011": "TEN-ACC-008",
