@@ -61,7 +61,13 @@ class ClusterObjects:
         self.require_copied(served.qualified)
         if served.qualified in without_history.RESOURCES:
             return without_history.objects_of(self.cluster.snapshot, served)
-        return self.cluster.snapshot.list(served.api_version, kind)
+
+        items = self.cluster.snapshot.list(served.api_version, kind)
+        if "." not in group or group.endswith(".k8s.io"):
+            return items
+
+        # Many CRDs do not require a spec, and their operators read a missing one as empty.
+        return [obj if "spec" in obj else {**obj, "spec": {}} for obj in items]
 
     def require_copied(self, resource: str) -> None:
         """Raises `NotEvaluated` if the cluster is a copy that could not read a resource, such as ``cronjobs.batch``."""

@@ -482,6 +482,30 @@ def test_a_copy_of_a_read_only_claim_must_leave_the_container():
 K8UP_ELSEWHERE = make("k8up.io/v1/Schedule", namespace="blog")
 
 
+@pytest.mark.parametrize(
+    "kind",
+    [
+        "velero.io/v1/Schedule",
+        "velero.io/v1/BackupStorageLocation",
+        "longhorn.io/v1beta2/RecurringJob",
+        "postgresql.cnpg.io/v1/Cluster",
+        "volsync.backube/v1alpha1/ReplicationSource",
+        "k8up.io/v1/Schedule",
+    ],
+)
+@pytest.mark.parametrize("has_backup", [True, False])
+def test_an_object_without_a_spec_neither_adds_nor_hides_a_backup(kind, has_backup):
+    empty = make(kind, "empty")
+    empty.pop("spec", None)
+    objects = longhorn("nfs://10.9.9.9:/b")
+    others = [obj for obj in objects if has_backup or obj["kind"] != "RecurringJob"]
+
+    rows, findings = result_of(*others, empty)
+
+    assert "db" in rows
+    assert any(finding.is_passed for finding in findings.values()) == has_backup
+
+
 @pytest.mark.parametrize(("has_backup_job", "code"), [(False, "same-storage"), (True, "")])
 def test_a_snapshot_job_of_longhorn_needs_a_backup_job(has_backup_job, code):
     spec = {"task": "snapshot", "groups": ["default"], "cron": "@daily"}
