@@ -12,7 +12,8 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
-from pytest_k8sha.disaster_recovery.backup.coverage.backup_job import BackupJob, is_object_store
+from pytest_k8sha.disaster_recovery.backup.coverage.jobs.backup_job import BackupJob
+from pytest_k8sha.disaster_recovery.backup.coverage.jobs.connections import is_object_store
 from pytest_k8sha.disaster_recovery.backup.coverage.obstacles import Obstacle, obstacle_of
 from pytest_k8sha.disaster_recovery.backup.coverage.recency import Recency, recency
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import BackupTool, Coverage, State
@@ -51,12 +52,14 @@ def _coverage(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Cove
 def _answers(objects: ClusterObjects, job: BackupJob) -> Iterator[Coverage]:
     result = _recency_of(objects, job.obj)
     if _makes_backups(job.obj):
-        answers = [_answer(claim, job, "mounts the claim") for claim in job.copied]
-        answers += [_answer(claim, job, "connects to the workload") for claim in job.dumped]
+        answers = [_answer(claim, job, "mounts the claim") for claim in job.volumes.copied]
+        answers += [
+            _answer(claim, job, "connects to the workload") for claim in job.connections.dumped
+        ]
         possible = job.possible_sources
     else:
         answers = []
-        possible = _mirrored(job) if job.may_upload and not job.store.is_in_cluster else []
+        possible = _mirrored(job) if job.settings.may_upload and not job.store.is_in_cluster else []
 
     if not job.obj["spec"].get("suspend") and not result.is_overdue:
         reason = f"{job.name} may back it up (its settings do not show what it copies)"
@@ -64,7 +67,7 @@ def _answers(objects: ClusterObjects, job: BackupJob) -> Iterator[Coverage]:
 
     remedy = f"read the events of {job.name} and the log of its last Job, and correct the cause"
     doubt = ""
-    if job.has_hidden_steps and not job.uploads:
+    if job.settings.has_hidden_steps and not job.connections.uploads:
         doubt = "The job's commands are not visible, so it may also upload them"
 
     for answer in answers:
@@ -83,9 +86,10 @@ def _omission(job: BackupJob, claim: Claim) -> Obstacle | None:
 
     if job.defect:
         # A job that mounts the claim may copy its files next to a dump of the schema.
-        is_certain = job.defect.is_certain and not (job.dumped and claim in job.copied)
+        may_copy_files = job.connections.dumped and claim in job.volumes.copied
+        is_certain = job.defect.is_certain and not may_copy_files
         return Obstacle(job.defect.problem, job.defect.remedy, is_certain=is_certain)
-    if claim not in job.dumped and job.lacks_files_of(claim):
+    if claim not in job.connections.dumped and job.volumes.lacks_files_of(claim):
         return Obstacle(
             "its volumeMounts leave out files that the workload mounts", is_certain=False
         )
@@ -95,7 +99,7 @@ def _omission(job: BackupJob, claim: Claim) -> Obstacle | None:
 def _mirrored(job: BackupJob) -> list[Claim]:
     """Returns the claims with backups that a job may copy elsewhere."""
     servers = [claim for claim in job.possible_sources if is_object_store(claim)]
-    return [*servers, *(claim for claim in job.copied if claim.workload is None)]
+    return [*servers, *(claim for claim in job.volumes.copied if claim.workload is None)]
 
 
 def _recency_of(objects: ClusterObjects, cronjob: Object) -> Recency:

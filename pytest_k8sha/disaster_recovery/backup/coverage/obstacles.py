@@ -24,8 +24,8 @@ from pytest_k8sha.rules.workloads.pod_specs.pod_references import Reference, ref
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.disaster_recovery.backup.coverage.backup_job import BackupJob
     from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
+    from pytest_k8sha.disaster_recovery.backup.coverage.jobs.backup_job import BackupJob
     from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
 
 _REQUIRED_KINDS = {"Secret", "ConfigMap", "PersistentVolumeClaim", "ServiceAccount"}
@@ -102,7 +102,7 @@ def obstacle_of(objects: ClusterObjects, job: BackupJob, claim: Claim) -> Obstac
 
 
 def _missing_objects(objects: ClusterObjects, job: BackupJob) -> Iterator[Obstacle]:
-    for reference in references(job.pod):
+    for reference in references(job.settings.pod):
         if reference.kind not in _REQUIRED_KINDS:
             continue
 
@@ -116,12 +116,12 @@ def _missing_objects(objects: ClusterObjects, job: BackupJob) -> Iterator[Obstac
 
 
 def _missing_services(job: BackupJob) -> Iterator[Obstacle]:
-    for address in job.unresolved:
+    for address in job.connections.unresolved:
         if _REPORTING.search(f"{address.host} {address.detail}"):
             continue
 
         # A job that has no other source needs the address.
-        is_certain = address.is_certain or not (job.dumped or job.copied)
+        is_certain = address.is_certain or not (job.connections.dumped or job.volumes.copied)
         cause = unresolved_addresses.PORT_CODE if address.port else unresolved_addresses.CODE
         for finding in unresolved_addresses.findings([address], [job.namespace], ()):
             yield Obstacle(finding.seen, finding.remedy, (ObjectRef.of(job.obj), cause), is_certain)
@@ -130,8 +130,8 @@ def _missing_services(job: BackupJob) -> Iterator[Obstacle]:
 def _denied_connections(
     objects: ClusterObjects, job: BackupJob, claim: Claim
 ) -> Iterator[Obstacle]:
-    edges = (*job.dumped.get(claim, ()), *job.uploads)
-    if not edges and not job.bucket:
+    edges = (*job.connections.dumped.get(claim, ()), *job.connections.uploads)
+    if not edges and not job.connections.bucket:
         return
 
     network = objects.shared(_network)
@@ -140,11 +140,11 @@ def _denied_connections(
         yield Obstacle(finding.seen, finding.remedy, reported_as)
 
     # The host of a route may be reached inside the cluster, and so may a proxy.
-    if job.store.is_in_cluster or job.has_proxy or not network.has_policies(job.namespace):
+    if job.store.is_in_cluster or job.settings.has_proxy or not network.has_policies(job.namespace):
         return
 
-    ports = [edge.port for edge in job.uploads if not parts_of(edge.target)[0]]
-    if job.bucket:
+    ports = [edge.port for edge in job.connections.uploads if not parts_of(edge.target)[0]]
+    if job.connections.bucket:
         ports.append(443)
     for pod in network.pods_of(job.name)[:1]:
         if ports and all(Decisions(network).denies_outside(pod, port) for port in ports):

@@ -8,9 +8,14 @@ from dataclasses import dataclass
 from pathlib import PurePosixPath
 
 _DUMPS = {"pg_dump", "pg_dumpall", "pg_basebackup", "mysqldump", "mariadb-dump", "mongodump"}
+_COPIES = {"tar", "zip", "cp", "mv", "rsync"}
 _TRANSFERS = {"aws", "gsutil", "s3cmd", "rclone", "rsync", "restic", "borg"}
 _WITHOUT_EFFECT = {"set", "export", "echo", "date", "sleep", "true", "exit", "cd", "ls", "mkdir"}
 _LOCAL = _WITHOUT_EFFECT | {"gzip", "bzip2", "xz", "zstd", "rm"}
+
+DUMP_PROGRAM = re.compile("|".join(sorted(_DUMPS)))
+COPY_PROGRAM = re.compile(rf"\b({'|'.join(sorted(_COPIES - {'mv'}))})\b")
+"""It omits `mv`, with which a script often only renames the result of another program."""
 
 _PREFIX = re.compile(r"^((\S*/)?(ba|da|a)?sh( -\w*o \w+| -\w+)+( |$)|exec |\w+=\S*( |$))*")
 """Matches a shell and the variables in front of a program."""
@@ -22,7 +27,6 @@ _WITHOUT_UPLOAD = re.compile(
     r"| (cp|r?sync|get) (s3|gs)://\S+ [/.-](?!.*(://|\$))"
     r"|^(restic|borg)(?!.* (backup|create|copy)( |$)).* (forget|prune|check|snapshots|unlock|init)( |$)"
 )
-_COPIES = {"tar", "zip", "cp", "mv", "rsync"}
 _OUTPUT = re.compile(
     r"(?:tar -?(?=[a-z]*c)[a-z]*f|tar .*--file|zip(?: -\w+)*)[ =](\S+).*|(?:cp|mv|rsync)(?!.* --?t) .* (\S+)"
 )

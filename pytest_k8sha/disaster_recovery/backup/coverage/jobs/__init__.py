@@ -1,0 +1,4 @@
+"""What a backup CronJob copies, and where it puts the copy, as far as its manifest shows that.
+
+Start with `backup_job`, which combines `settings`, `connections` and `volumes`. `scripts` judges the commands.
+"""

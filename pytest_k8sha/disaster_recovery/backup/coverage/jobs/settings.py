@@ -1,0 +1,129 @@
+"""Reads the programs, commands and variables of a backup CronJob."""
+
+from __future__ import annotations
+
+import re
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.dependencies.settings import config_map_names, settings
+from pytest_k8sha.core.errors import RequestError
+from pytest_k8sha.core.kubernetes.containers import all_containers
+from pytest_k8sha.core.kubernetes.flags import command_line
+from pytest_k8sha.core.kubernetes.image_names import program_of
+from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
+from pytest_k8sha.disaster_recovery.backup.coverage.jobs.scripts import COPY_PROGRAM, DUMP_PROGRAM
+from pytest_k8sha.disaster_recovery.backup.coverage.objects import is_redacted
+from pytest_k8sha.rules.workloads.pod_specs.pod_references import references
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.dependencies.edges import Source
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
+
+_ENGINES = re.compile(
+    r"(?P<postgres>postg|pg[_-]?(?:dump|basebackup|vector)|spilo|timescale)|(?P<mysql>mysql|mariadb|xtra(?:db|backup))"
+    r"|(?P<mongodb>mongo)|(?P<redis>redis|valkey)|(?P<etcd>etcd)"
+)
+"""Matches the servers and the dump programs of each database engine."""
+_UPLOADS = re.compile(
+    r"\b(aws(cli)?|s3\w*|s5cmd|gcs|gsutil|gcloud|google|az(ure|copy)?|b2|swift|bucket|minio|mc|rclone|restic|kopia"
+    r"|borg\w*|duplicity|scp|[sl]?ftp|ssh|smbclient|webdav|upload|git push)\b|rsync .*\w:|curl .*(-t |put|=@)"
+)
+"""Matches the programs, variables and Secrets with which a job may send its result elsewhere."""
+_REPOSITORIES = {"RESTIC_REPOSITORY", "BORG_REPO"}
+
+
+class JobSettings:
+    def __init__(self, objects: ClusterObjects, cronjob: Object) -> None:
+        self.pod = pod_spec_of(cronjob)
+        self.namespace: str = cronjob["metadata"]["namespace"]
+        self.name = f"CronJob {self.namespace}/{name_of(cronjob)}"
+        self.containers = list(all_containers(self.pod))
+
+        self._config_maps = objects.shared(_ConfigMaps)
+
+    @cached_property
+    def script(self) -> str:
+        """Its command lines and mounted files, in lower case and without comment lines."""
+        texts = [text for source, _, _, text in self.entries if source != "environment"]
+        return re.sub(r"(?m)^[ \t]*#.*", "", "\n".join(texts).lower())
+
+    @cached_property
+    def variables(self) -> dict[str, str]:
+        return {key: text for source, _, key, text in self.entries if source == "environment"}
+
+    @cached_property
+    def engines(self) -> set[str | None]:
+        """The database engines whose programs it has. Variables do not count, since it may share an application's."""
+        return engines_in(f"{self._programs} {self.script}")
+
+    @cached_property
+    def repository(self) -> str:
+        return next((text for key, text in self.variables.items() if key in _REPOSITORIES), "")
+
+    @cached_property
+    def may_upload(self) -> bool:
+        """Whether it has a program or a credential with which it can send data elsewhere."""
+        names = [reference.name for reference in references(self.pod) if reference.kind == "Secret"]
+        text = as_words("\n".join([self._programs, self.script, *self.variables, *names]))
+        if self.repository.startswith("/"):
+            text = re.sub("restic|borg", "", text)
+        return bool(_UPLOADS.search(text))
+
+    @cached_property
+    def has_hidden_steps(self) -> bool:
+        """Whether its commands are redacted, or are in its image."""
+        is_visible = DUMP_PROGRAM.search(self.script) or COPY_PROGRAM.search(self.script)
+        return not (is_visible and self.shows_commands)
+
+    @cached_property
+    def shows_commands(self) -> bool:
+        """Whether each container has a command line, and no part of the script is redacted."""
+        return all(map(command_line, self.containers)) and not is_redacted(self.script)
+
+    @property
+    def has_proxy(self) -> bool:
+        return any(key.lower().endswith("_proxy") for key in self.variables)
+
+    @cached_property
+    def entries(self) -> list[tuple[Source, str, str, str]]:
+        """The source, description, key and text of each variable, command line and mounted file."""
+        config_maps = {
+            (self.namespace, name): self._config_maps.data(self.namespace, name)
+            for name in config_map_names(self.pod)
+        }
+        return list(settings(self.pod, self.namespace, config_maps))
+
+    @cached_property
+    def _programs(self) -> str:
+        return " ".join(map(program_of, self.containers))
+
+
+class _ConfigMaps:
+    """Gets each ConfigMap once, because the jobs of a namespace often share a script."""
+
+    def __init__(self, objects: ClusterObjects) -> None:
+        self._objects = objects
+        self._data: dict[tuple[str, str], dict[str, str]] = {}
+
+    def data(self, namespace: str, name: str) -> dict[str, str]:
+        if (namespace, name) not in self._data:
+            self._data[namespace, name] = self._get(namespace, name)
+        return self._data[namespace, name]
+
+    def _get(self, namespace: str, name: str) -> dict[str, str]:
+        try:
+            resource = self._objects.cluster.client.resource("v1", "ConfigMap")
+            return resource.get(name, namespace).get("data") or {}
+        except RequestError:  # the job's commands then count as hidden
+            return {}
+
+
+def engines_in(text: str) -> set[str | None]:
+    return {match.lastgroup for match in _ENGINES.finditer(text)}
+
+
+def as_words(text: str) -> str:
+    return text.lower().replace("_", " ")
