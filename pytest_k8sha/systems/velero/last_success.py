@@ -135,7 +135,7 @@ def _expires_early(schedule: Object, backup: Object | None) -> bool:
 def for_namespaces(
     result: Recency, last_backup: Object | None, namespaces: Sequence[str]
 ) -> Recency:
-    """Leaves a good result open if the last Backup is no evidence for any of the namespaces.
+    """Leaves a good result open if the last Backup does not cover any of the namespaces.
 
     That is no failure, because the Schedule may have been corrected since.
     """

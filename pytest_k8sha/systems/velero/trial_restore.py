@@ -2,20 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.cleanup.volume_cleanup import release_all
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.clusters.kube.watch import watch
 from pytest_k8sha.clusters.providers.local import sealing
-from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
-from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.backup import real_restores
 from pytest_k8sha.disaster_recovery.backup.isolation import policies
 from pytest_k8sha.disaster_recovery.backup.isolation.namespaces import (
     POSSIBLE_CAUSE,
@@ -27,16 +23,10 @@ from pytest_k8sha.disaster_recovery.backup.manifests import completeness
 from pytest_k8sha.disaster_recovery.backup.outcome.waiting import await_outcome
 from pytest_k8sha.extension import (
     Cause,
-    Impact,
     Inconclusive,
     Judge,
     K8shaError,
-    NotEvaluated,
-    ObjectRef,
-    WaitTimeout,
     check,
-    eventually,
-    nonce,
 )
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import in_time
@@ -47,13 +37,14 @@ from pytest_k8sha.systems.velero import (
     hooks,
     modifiers,
     private_store,
+    restore_request,
+    restored_claims,
     server,
     volumes,
 )
-from pytest_k8sha.systems.velero.archive import API, ENDED, Stored
+from pytest_k8sha.systems.velero.archive import API, Stored
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.disaster_recovery.backup.plan import Plan
     from pytest_k8sha.extension import Cluster, Finding, Object
@@ -62,12 +53,6 @@ if TYPE_CHECKING:
 VOLUMES, CLAIMS = "persistentvolumes", "persistentvolumeclaims"
 """Velero's resource names for volumes and claims."""
 
-_LOG_DELETION_TIMEOUT = 120.0
-"""Seconds for Velero to delete the log of a restore. A log that is left when the server stops stays in the store."""
-_TIMES = ("startTimestamp", "completionTimestamp")
-"""The status fields that together identify a backup."""
-_SYNC_TIMEOUT = 150.0
-"""Seconds for Velero to sync a backup from the store. By default it syncs every minute."""
 _ISOLATION_DOUBT = f"{POSSIBLE_CAUSE}; `allow` under `velero` in the restore plan adds rules to it"
 
 
@@ -155,7 +140,7 @@ def restores(
                 about=key,
             )
     if source:
-        _await_backup(cluster, stored, plan)
+        restore_request.await_backup(cluster, stored, plan)
         if sealing.is_local(cluster.state):
             sealing.seal(cluster.state)
 
@@ -182,7 +167,7 @@ def restores(
         else:
             judge.skipped(SUBJECT, "the restore plan turns it off")
 
-        with _restored(cluster, stored, plan, spec) as velero_status:
+        with restore_request.restored(cluster, stored, plan, spec) as velero_status:
             live, unlisted = backups.inventory(cluster)
             restored, omitted = _outcome_subjects(stored, live, excluded, mapping)
             outcome = await_outcome(
@@ -230,20 +215,8 @@ def restores(
     judge.add(outcome)
 
     elapsed = restore_duration(velero_status)
-    entries = [
-        real_restores.RealRestore(
-            cluster=(source or cluster).name,
-            data=claim,
-            verdict=verdict,
-            method="Velero",
-            backup=stored.name,
-            reason="" if verdict is Verdict.PASSED else reason,
-            recovered_to=stored.moment("startTimestamp"),
-            duration=elapsed.hi,
-        )
-        for claim, verdict, reason in _claim_results(files.findings, outcome, mapping)
-    ]
-    real_restores.record(judge, entries)
+    results = restored_claims.results(files.findings, outcome, mapping)
+    restored_claims.record(judge, (source or cluster).name, stored, results, elapsed.hi)
     return elapsed
 
 
@@ -269,29 +242,6 @@ def _with_possible_cause(finding: Finding) -> Finding:
     return replace(finding, seen=f"{finding.seen}; {_ISOLATION_DOUBT}")
 
 
-def _claim_results(
-    files: Sequence[Finding], outcome: Sequence[Finding], mapping: Mapping[str, str]
-) -> Iterator[tuple[ObjectRef, Verdict, str]]:
-    """Yields each original claim whose ``files`` were compared, with a verdict and its reason. Equal files are not
-    enough: the application must also have started on them."""
-    originals = {scratch: name for name, scratch in mapping.items()}
-    unmet = {}
-    for finding in outcome:
-        if finding.object and (finding.is_failed or finding.is_inconclusive):
-            unmet[finding.object.namespace] = f"{finding.subject}: {finding.seen}"
-
-    for finding in files:
-        if finding.object is None or finding.verdict is Verdict.NOT_EVALUATED:
-            continue
-
-        scratch = finding.object.namespace
-        claim = ObjectRef("PersistentVolumeClaim", finding.object.name, originals[scratch], "v1")
-        if finding.is_passed and scratch in unmet:
-            yield claim, Verdict.INCONCLUSIVE, unmet[scratch]
-        else:
-            yield claim, finding.verdict, finding.seen
-
-
 def _outcome_subjects(
     stored: Stored,
     live: Collection[backups.Key],
@@ -312,31 +262,6 @@ def _outcome_subjects(
         elif key not in live and stored.resources[original] in excluded:
             omitted.add(key)
     return restored, omitted
-
-
-def _await_backup(cluster: Cluster, stored: Stored, plan: VeleroPlan) -> None:
-    """Waits until Velero in another cluster has synced the backup from the store. Raises `NotEvaluated` if the impact
-    ceiling is below *disrupt* or Velero is missing, and `Inconclusive` if the backup does not appear."""
-    if cluster.ceiling < Impact.DISRUPT:
-        raise NotEvaluated(
-            f"cluster {cluster.name} has the impact ceiling {cluster.ceiling}; a restore needs disrupt"
-        )
-
-    velero_backups = cluster.resource(API, "Backup")
-
-    def is_synced() -> bool:
-        # That cluster may have its own backup with this name, created by a schedule of the same name.
-        status = (velero_backups.find(stored.name, plan.namespace) or {}).get("status") or {}
-        return bool(status) and all(status.get(key) == stored.status.get(key) for key in _TIMES)
-
-    try:
-        eventually(is_synced, what="Velero has found the backup", timeout=_SYNC_TIMEOUT)
-    except WaitTimeout as error:
-        raise Inconclusive(
-            f"Velero in cluster {cluster.name} has not synced the backup {stored.name}",
-            remedy="give it a storage location on the same store, with accessMode: ReadOnly; if it has another backup "
-            "of that name, create one with a unique name",
-        ) from error
 
 
 @check(
@@ -424,7 +349,7 @@ def moves(
             "includeClusterResources": True,
             "excludedResources": sorted({VOLUMES, *excluded}),
         }
-        with _restored(target, stored, plan, spec) as velero_status:
+        with restore_request.restored(target, stored, plan, spec) as velero_status:
             target.client.discovery.forget()  # the restore may have added CRDs
             live, unlisted = backups.inventory(target)
 
@@ -470,67 +395,6 @@ def _is_part_of_velero(key: backups.Key, namespace: str) -> bool:
     if key.kind == "CustomResourceDefinition":
         return key.name.endswith(".velero.io")
     return namespace in {key.namespace, key.name if key.kind == "Namespace" else ""}
-
-
-@contextmanager
-def _restored(
-    cluster: Cluster, stored: Stored, plan: VeleroPlan, spec: Mapping[str, Any]
-) -> Iterator[Mapping[str, Any]]:
-    """Runs a restore to its end, and yields its status. Afterwards deletes the Restore and its log in the store. The
-    restored objects remain."""
-    name = nonce("k8sha-restore")
-    restores = cluster.resource(API, "Restore")
-    config_maps = cluster.resource("v1", "ConfigMap")
-    # Do not restore snapshots: no job would delete the volumes created from them.
-    spec = {"backupName": stored.name, "restorePVs": False, **spec}
-    if plan.modifiers:
-        data = {"modifiers": plan.modifiers.read_text()}
-        config_maps.create({"metadata": {"name": name}, "data": data}, plan.namespace)
-        spec["resourceModifier"] = {"kind": "ConfigMap", "name": name}
-
-    try:
-        created = restores.create({"metadata": {"name": name}, "spec": spec}, plan.namespace)
-        yield _await_completion(restores, created, plan.takes)
-    finally:
-        with suppress(K8shaError):  # they have the run's label, so the run's cleanup deletes them
-            if plan.modifiers:
-                config_maps.delete(name, plan.namespace)
-
-            restores.delete(name, plan.namespace)
-            goal = "its log is gone"
-            eventually(
-                lambda: restores.find(name, plan.namespace) is None,
-                what=goal,
-                timeout=_LOG_DELETION_TIMEOUT,
-            )
-
-
-def _await_completion(
-    restores: Resource, created: Mapping[str, Any], timeout: float
-) -> Mapping[str, Any]:
-    """Returns the first terminal status. Velero may repeat its last steps, and then loses the count of attempted hooks.
-    Raises `WaitTimeout`."""
-    deadline = clock.Deadline(timeout)
-    status = dict[str, Any]()
-    attempts = 0
-    name = created["metadata"]["name"]
-    namespace = created["metadata"]["namespace"]
-    version = created["metadata"]["resourceVersion"]
-    for event in watch(
-        restores, namespace, fields=f"metadata.name={name}", timeout=timeout, version=version
-    ):
-        # If the watch had to list again, the event holds a list of objects.
-        objects = event.object if event.type == "RELISTED" else [event.object]
-        for restore in objects:
-            status = restore.get("status") or {}
-            attempts = attempts + 1
-            if status.get("phase") in ENDED:
-                return status
-
-    last = str(status.get("phase", "no phase"))
-    raise WaitTimeout(
-        "Velero has finished the restore", waited=deadline.spent, attempts=attempts, last=last
-    )
 
 
 def _report_comparison(

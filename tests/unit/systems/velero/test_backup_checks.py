@@ -24,8 +24,7 @@ from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.systems.velero import backup_checks as velero
-from pytest_k8sha.systems.velero import expected, hooks, modifiers, server, volumes
-from pytest_k8sha.systems.velero import trial_restore as velero_restore
+from pytest_k8sha.systems.velero import expected, hooks, modifiers, restore_request, server, volumes
 from pytest_k8sha.systems.velero.archive import Stored, read
 from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 from tests import detection
@@ -548,12 +547,12 @@ def test_the_first_end_of_a_restore_counts(monkeypatch: pytest.MonkeyPatch) -> N
         Event("MODIFIED", {"status": {"phase": phase, "hookStatus": {"hooksFailed": count}}})
         for phase, count in caught
     ]
-    monkeypatch.setattr(velero_restore, "watch", lambda *_, **__: iter(events))
+    monkeypatch.setattr(restore_request, "watch", lambda *_, **__: iter(events))
     made = {"metadata": {"name": "r", "namespace": "velero", "resourceVersion": "1"}}
     restores: Any = None
-    assert velero_restore._await_completion(restores, made, 5)["hookStatus"] == {"hooksFailed": 1}
-    monkeypatch.setattr(velero_restore, "watch", lambda *_, **__: iter(events[:1]))
+    assert restore_request._await_completion(restores, made, 5)["hookStatus"] == {"hooksFailed": 1}
+    monkeypatch.setattr(restore_request, "watch", lambda *_, **__: iter(events[:1]))
     with pytest.raises(
         WaitTimeout, match=r"Velero has finished the restore: timed out .* last seen: Finalizing"
     ):
-        velero_restore._await_completion(restores, made, 5)
+        restore_request._await_completion(restores, made, 5)

@@ -23,7 +23,7 @@ from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
     ConnectionOutcome,
     ProbeResult,
 )
-from pytest_k8sha.systems.velero import trial_restore, volumes
+from pytest_k8sha.systems.velero import restore_request, trial_restore, volumes
 from tests.unit.addon_clusters import network_policy, resource
 from tests.unit.velero_backups import CLAIM, stored, wanted
 
@@ -87,7 +87,7 @@ class FakeCluster:
 
 @pytest.fixture
 def prod(monkeypatch, fake_clock):
-    monkeypatch.setattr(trial_restore, "_restored", FakeCluster.restored)
+    monkeypatch.setattr(restore_request, "restored", FakeCluster.restored)
     monkeypatch.setattr(trial_restore.backups, "inventory", lambda _: ({}, {}))
     monkeypatch.setattr(trial_restore, "release_all", lambda *_: None)
     monkeypatch.setattr(enforcement, "blocks_egress", lambda *_: True)
@@ -278,7 +278,7 @@ def test_a_claim_is_restored_if_its_files_and_pods_are(
 )
 def test_a_hook_may_fail_because_of_the_isolation(prod, monkeypatch, isolated, verdict):
     status = {**TIMES, "hookStatus": {"hooksAttempted": 1, "hooksFailed": 1}}
-    monkeypatch.setattr(trial_restore, "_restored", lambda *_: nullcontext(status))
+    monkeypatch.setattr(restore_request, "restored", lambda *_: nullcontext(status))
 
     verdicts = {each.subject: each.verdict for each in restore(prod, isolated=isolated).findings}
 

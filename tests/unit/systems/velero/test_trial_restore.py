@@ -17,7 +17,7 @@ from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.disaster_recovery.backup.volumes.file_digests import Entry, Tree
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.systems.velero import expected, external_effects, server, volumes
+from pytest_k8sha.systems.velero import expected, external_effects, restore_request, server, volumes
 from pytest_k8sha.systems.velero import trial_restore as velero_restore
 from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 from tests.unit.velero_backups import BINDING, CLAIM, RECLAIM, rules, stored, wanted
@@ -316,12 +316,15 @@ def test_velero_receives_the_exclusions(monkeypatch: pytest.MonkeyPatch) -> None
     back = copy.deepcopy(objects[2])
     back["metadata"]["namespace"] = "new"
     monkeypatch.setattr(
-        velero_restore, "_restored", lambda *words: nullcontext(specs.append(words[-1]) or ended)
+        restore_request, "restored", lambda *words: nullcontext(specs.append(words[-1]) or ended)
     )
     monkeypatch.setattr(velero_restore.backups, "inventory", lambda _: ({Key.of(back): back}, {}))
     monkeypatch.setattr(velero_restore, "release_all", lambda *_: None)
     cluster: Any = SimpleNamespace(
-        client=None, create_namespace=lambda _: "new", delete_namespace=lambda *_, **__: None
+        name="prod",
+        client=None,
+        create_namespace=lambda _: "new",
+        delete_namespace=lambda *_, **__: None,
     )
     velero_restore.restores(judge, cluster, backup, wanted(excluded=["Secret"], isolated=False))
     assert specs[0]["excludedResources"] == ["httpproxies.projectcontour.io", "secret"]
@@ -358,13 +361,16 @@ def test_a_disk_elsewhere_leaves_no_volume_out(
         "completionTimestamp": "2026-01-01T00:00:09Z",
     }
     monkeypatch.setattr(
-        velero_restore, "_restored", lambda *words: nullcontext(specs.append(words[-1]) or ended)
+        restore_request, "restored", lambda *words: nullcontext(specs.append(words[-1]) or ended)
     )
     monkeypatch.setattr(velero_restore.backups, "inventory", lambda _: ({}, {}))
     monkeypatch.setattr(velero_restore, "release_all", lambda *_: None)
     monkeypatch.setattr(volumes, "judge_restored_files", lambda *_: read.append("files"))
     cluster: Any = SimpleNamespace(
-        client=None, create_namespace=lambda _: "new", delete_namespace=lambda *_, **__: None
+        name="prod",
+        client=None,
+        create_namespace=lambda _: "new",
+        delete_namespace=lambda *_, **__: None,
     )
     velero_restore.restores(judge, cluster, backup, wanted(isolated=False))
     assert specs[0]["excludedResources"] == left
@@ -391,7 +397,7 @@ def test_a_namespace_that_the_backup_lacks_is_not_passed(
         "startTimestamp": "2026-01-01T00:00:00Z",
         "completionTimestamp": "2026-01-01T00:00:09Z",
     }
-    monkeypatch.setattr(velero_restore, "_restored", lambda *_: nullcontext(ended))
+    monkeypatch.setattr(restore_request, "restored", lambda *_: nullcontext(ended))
     monkeypatch.setattr(
         velero_restore.backups, "inventory", lambda _: ({Key.of(one): one for one in live}, {})
     )
@@ -402,6 +408,7 @@ def test_a_namespace_that_the_backup_lacks_is_not_passed(
     monkeypatch.setattr(velero_restore.server, "running", lambda *_, **__: nullcontext(velero))
     monkeypatch.setattr(volumes, "judge_restored_files", lambda *_: None)
     cluster: Any = SimpleNamespace(
+        name="prod",
         client=SimpleNamespace(discovery=SimpleNamespace(forget=lambda: None)),
         create_namespace=lambda _: "new",
         delete_namespace=lambda *_, **__: None,
@@ -448,7 +455,7 @@ def test_another_cluster_must_allow_the_restore_and_know_the_backup(
     ceiling: Impact, error: type[Exception], said: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Else nothing is made there: no namespace, and no restore that could only fail."""
-    monkeypatch.setattr(velero_restore, "_SYNC_TIMEOUT", 0.01)
+    monkeypatch.setattr(restore_request, "_SYNC_TIMEOUT", 0.01)
     there = SimpleNamespace(find=lambda *_: None)
     cluster: Any = SimpleNamespace(name="west", ceiling=ceiling, resource=lambda *_: there)
     with pytest.raises(error, match=said):
@@ -463,7 +470,7 @@ def test_another_cluster_may_have_a_backup_of_the_same_name(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """Its own, of the same schedule or before the same upgrade: that this comes back there says nothing of ours."""
-    monkeypatch.setattr(velero_restore, "_SYNC_TIMEOUT", 0.01)
+    monkeypatch.setattr(restore_request, "_SYNC_TIMEOUT", 0.01)
     backup = stored(CLAIM)
     backup.about["status"] |= {
         "startTimestamp": "2026-12-17T01:00:00Z",
@@ -474,7 +481,7 @@ def test_another_cluster_may_have_a_backup_of_the_same_name(
     for known, error in ((own, Inconclusive), ({"status": backup.status}, None)):
         cluster.resource = lambda *_, known=known: SimpleNamespace(find=lambda *_: known)
         with pytest.raises(error, match="has not synced") if error else nullcontext():
-            velero_restore._await_backup(cluster, backup, wanted(otherCluster="west"))
+            restore_request.await_backup(cluster, backup, wanted(otherCluster="west"))
 
 
 def file(

@@ -1,0 +1,118 @@
+"""Has Velero run one Restore, and deletes the Restore afterwards."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube.watch import watch
+from pytest_k8sha.core import clock
+from pytest_k8sha.extension import (
+    Impact,
+    Inconclusive,
+    K8shaError,
+    NotEvaluated,
+    WaitTimeout,
+    eventually,
+    nonce,
+)
+from pytest_k8sha.systems.velero.archive import API, ENDED, Stored
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.kube.resources import Resource
+    from pytest_k8sha.extension import Cluster
+    from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
+
+_LOG_DELETION_TIMEOUT = 120.0
+"""Seconds for Velero to delete the log of a restore. A log that is left when the server stops stays in the store."""
+_TIMES = ("startTimestamp", "completionTimestamp")
+"""The status fields that together identify a backup."""
+_SYNC_TIMEOUT = 150.0
+"""Seconds for Velero to sync a backup from the store. By default it syncs every minute."""
+
+
+def await_backup(cluster: Cluster, stored: Stored, plan: VeleroPlan) -> None:
+    """Waits until Velero in another cluster has synced the backup from the store. Raises `NotEvaluated` if the impact
+    ceiling is below *disrupt* or Velero is missing, and `Inconclusive` if the backup does not appear."""
+    if cluster.ceiling < Impact.DISRUPT:
+        raise NotEvaluated(
+            f"cluster {cluster.name} has the impact ceiling {cluster.ceiling}; a restore needs disrupt"
+        )
+
+    velero_backups = cluster.resource(API, "Backup")
+
+    def is_synced() -> bool:
+        # That cluster may have its own backup with this name, created by a schedule of the same name.
+        status = (velero_backups.find(stored.name, plan.namespace) or {}).get("status") or {}
+        return bool(status) and all(status.get(key) == stored.status.get(key) for key in _TIMES)
+
+    try:
+        eventually(is_synced, what="Velero has found the backup", timeout=_SYNC_TIMEOUT)
+    except WaitTimeout as error:
+        raise Inconclusive(
+            f"Velero in cluster {cluster.name} has not synced the backup {stored.name}",
+            remedy="give it a storage location on the same store, with accessMode: ReadOnly; if it has another backup "
+            "of that name, create one with a unique name",
+        ) from error
+
+
+@contextmanager
+def restored(
+    cluster: Cluster, stored: Stored, plan: VeleroPlan, spec: Mapping[str, Any]
+) -> Iterator[Mapping[str, Any]]:
+    """Runs a restore to its end, and yields its status. Afterwards deletes the Restore and its log in the store. The
+    restored objects remain."""
+    name = nonce("k8sha-restore")
+    restores = cluster.resource(API, "Restore")
+    config_maps = cluster.resource("v1", "ConfigMap")
+    # Do not restore snapshots: no job would delete the volumes created from them.
+    spec = {"backupName": stored.name, "restorePVs": False, **spec}
+    if plan.modifiers:
+        data = {"modifiers": plan.modifiers.read_text()}
+        config_maps.create({"metadata": {"name": name}, "data": data}, plan.namespace)
+        spec["resourceModifier"] = {"kind": "ConfigMap", "name": name}
+
+    try:
+        created = restores.create({"metadata": {"name": name}, "spec": spec}, plan.namespace)
+        yield _await_completion(restores, created, plan.takes)
+    finally:
+        with suppress(K8shaError):  # they have the run's label, so the run's cleanup deletes them
+            if plan.modifiers:
+                config_maps.delete(name, plan.namespace)
+
+            restores.delete(name, plan.namespace)
+            goal = "its log is gone"
+            eventually(
+                lambda: restores.find(name, plan.namespace) is None,
+                what=goal,
+                timeout=_LOG_DELETION_TIMEOUT,
+            )
+
+
+def _await_completion(
+    restores: Resource, created: Mapping[str, Any], timeout: float
+) -> Mapping[str, Any]:
+    """Returns the first terminal status. Velero may repeat its last steps, and then loses the count of attempted hooks.
+    Raises `WaitTimeout`."""
+    deadline = clock.Deadline(timeout)
+    status = dict[str, Any]()
+    attempts = 0
+    name = created["metadata"]["name"]
+    namespace = created["metadata"]["namespace"]
+    version = created["metadata"]["resourceVersion"]
+    for event in watch(
+        restores, namespace, fields=f"metadata.name={name}", timeout=timeout, version=version
+    ):
+        # If the watch had to list again, the event holds a list of objects.
+        objects = event.object if event.type == "RELISTED" else [event.object]
+        for restore in objects:
+            status = restore.get("status") or {}
+            attempts = attempts + 1
+            if status.get("phase") in ENDED:
+                return status
+
+    last = str(status.get("phase", "no phase"))
+    raise WaitTimeout(
+        "Velero has finished the restore", waited=deadline.spent, attempts=attempts, last=last
+    )
