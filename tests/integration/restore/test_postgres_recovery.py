@@ -436,6 +436,7 @@ def test_a_drill_without_a_cluster_records_the_restore(backup, tmp_path):
     assert [(row["name"], row["verdict"]) for row in restores] == [(SERVER, "passed")]
 
 
+@both_tools
 @pytest.mark.parametrize("running", ["restore_command.sh", "pg_sleep"])
 def test_no_server_and_no_data_survive_sigkill_and_recover(backup, tmp_path, running):
     backup.entry["query"] = "SELECT pg_sleep(600) IS NULL"

@@ -36,6 +36,10 @@ if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster
 
 _MAX_CLOCK_SKEW = 300.0
+_UNIDENTIFIED = (
+    "it may be the backup of another database, because the system identifier of `source` is unknown; "
+    "remedy: set `query` in the restore plan to a query that is true only for this database"
+)
 _NEW_BACKUP = "take a new full base backup now"
 _REMEDIES = {
     Defect.WRONG_SERVER: "use the path, and the server name or stanza, that the database archives to, "
@@ -89,6 +93,8 @@ class PostgresBackup:
             outcome = Finding.inconclusive(self._subject(), str(error))
         else:
             outcome = self._judge_recovered(recovery, source)
+            if outcome.is_passed and self._may_be_another_database(recovery):
+                outcome = Finding.inconclusive(self._subject(), f"{outcome.seen}; {_UNIDENTIFIED}")
             findings += self._judge_duration_and_pages(recovery)
 
         restore = RealRestore(
@@ -140,6 +146,14 @@ class PostgresBackup:
             plan = plan.model_copy(update={"barman": source.complete(plan.barman or BarmanPlan())})
 
         return PostgresRecovery(plan, source.system_id)
+
+    def _may_be_another_database(self, recovery: PostgresRecovery) -> bool:
+        """Whether only the plan says that the recovered backup is that of `source`."""
+        if self.plan.source is None or recovery.system_id or self.plan.query:
+            return False
+
+        barman = self.plan.barman or BarmanPlan()
+        return bool(self.plan.pgbackrest or barman.destination_path or barman.server_name)
 
     def _judge_recovered(self, recovery: PostgresRecovery, source: SourceCluster | None) -> Finding:
         """The data is intact, so only its age can fail."""

@@ -25,6 +25,7 @@ from tests.detection import codes
 
 STORE = {"destinationPath": "s3://backups", "serverName": "pg"}
 SOURCE = {"namespace": "shop", "name": "pg"}
+HAS_ORDERS = "SELECT count(*) > 0 FROM orders"
 
 
 def segments(text):
@@ -177,9 +178,30 @@ def test_the_plan_overrides_the_endpoint_of_the_plugin(recover):
 
 
 def test_a_store_in_the_plan_is_recovered_after_the_loss_of_its_cluster(recover):
-    findings, _ = recover(source=SOURCE, barman=STORE)
+    findings, _ = recover(source=SOURCE, barman=STORE, query=HAS_ORDERS)
 
     assert [finding.verdict for finding in findings] == [Verdict.PASSED, Verdict.NOT_EVALUATED]
+
+
+@pytest.mark.parametrize(
+    ("status", "keys", "verdict"),
+    [
+        ({}, {}, Verdict.PASSED),
+        ({}, {"barman": {"serverName": "other"}}, Verdict.INCONCLUSIVE),
+        ({}, {"barman": STORE}, Verdict.INCONCLUSIVE),
+        ({}, {"pgbackrest": {"stanza": "db", "config": "."}}, Verdict.INCONCLUSIVE),
+        ({}, {"barman": STORE, "query": HAS_ORDERS}, Verdict.PASSED),
+        ({"systemID": "7001"}, {"barman": STORE}, Verdict.PASSED),
+    ],
+)
+def test_a_store_in_the_plan_needs_an_identifier_or_a_query(recover, status, keys, verdict):
+    """Otherwise, the archive of any database would prove that `source` restores."""
+    spec = {"backup": {"barmanObjectStore": STORE}}
+    database = {"kind": "Cluster", "metadata": SOURCE, "spec": spec, "status": status}
+
+    (finding,), _ = recover(source=SOURCE, objects=[database], **keys)
+
+    assert finding.verdict is verdict
 
 
 def test_pgbackrest_gets_no_host_or_folder_of_production(tmp_path, monkeypatch):
