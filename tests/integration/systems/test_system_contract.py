@@ -78,9 +78,6 @@ class Fixtures:
 
     def skip_reason(self, mutant: Mutant) -> str:
         """Returns why a control plane alone cannot prove a mutant; empty if it can."""
-        if mutant.suite == "postgres-recovery":
-            return "it damages a real archive, which the lane postgres-recovery creates"
-
         for spec in (find_check(check_id).spec for check_id in mutant.checks):
             if "nodes:real" in spec.requires:
                 return f"{spec.id} needs real pods"

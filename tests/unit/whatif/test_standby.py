@@ -365,6 +365,13 @@ def test_a_disk_in_a_zone_of_the_standby_is_not_named():
     assert outcome(with_disk(ZONE, "west-a"), [DISK, DRIVER]) == {"workload-missing"}
 
 
+def test_a_workload_that_would_start_without_its_data_is_named():
+    """Its pods are scheduled. A runbook may restore the data first, so this is a suggestion."""
+    standby = [web(0), DISK, DRIVER]
+
+    assert outcome(with_disk(ZONE, "west-a"), standby) == {"passed", "data-missing?"}
+
+
 def test_a_registry_in_the_primary_is_lost_with_it():
     """As in elastisys/welkin#1040, Harbor runs in the other cluster."""
     standby = [web(0, {"image": "harbor.example.com/shop/app:1"})]
