@@ -42,7 +42,9 @@ def _parse(option: str, names: Collection[str]) -> tuple[str, str]:
     """Parses ``STANDBY[=PRIMARY]``."""
     standby, has_primary, primary = option.partition("=")
     if standby not in names:
-        raise UsageError("the standby is no cluster of the run", value=standby, allowed=list(names))
+        raise UsageError(
+            "the standby must be a cluster of the run", value=standby, allowed=list(names)
+        )
     if has_primary:
         return standby, primary
 

@@ -255,7 +255,7 @@ class ScheduledBackup:
     def _last_recovery(self) -> Object | None:
         """The newest other Cluster that was bootstrapped from these backups, and runs.
 
-        The Cluster's own ``bootstrap`` is no evidence, because it is often changed after the Cluster was created.
+        The Cluster's own ``bootstrap`` proves nothing, because it is often changed after the Cluster was created.
         """
         others = [
             obj

@@ -47,6 +47,6 @@ assumed:
     at: docs/usage/permissionmodel.rst
     says: without this annotation, a mover cannot change the owner of a file, although it runs as root by default
 not_judged:
-- a ReplicationDestination is no evidence of a restore, because it also succeeds if the repository has no snapshot
+- a ReplicationDestination does not prove a restore, because it also succeeds if the repository has no snapshot
 - a copy lacks the mover's log, so it does not show that an empty volume was skipped
 - rsync and rclone count as backups, although only their destination can keep earlier versions

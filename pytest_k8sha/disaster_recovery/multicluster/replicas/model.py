@@ -25,7 +25,7 @@ class PasswordRef:
     is_optional: bool = False
     """Whether the key need not exist."""
     is_file: bool = False
-    """Whether it is read from a file, whose final line break is no part of it."""
+    """Whether it is read from a file, whose final line break is not part of it."""
     is_read_by_operator: bool = False
     """Whether no pod template refers to it, so that no other check notices if it is missing."""
     is_local: bool = False

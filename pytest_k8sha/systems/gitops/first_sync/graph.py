@@ -36,7 +36,7 @@ class Provider:
 
 @dataclass(frozen=True, eq=False)
 class Need:
-    """An object that ``user`` needs in a step. ``is_order`` marks what the sync is told to wait for."""
+    """An object that ``user`` needs in a step. ``is_order`` marks what the sync is configured to wait for."""
 
     step: Step
     key: Key
@@ -102,7 +102,7 @@ class Graph:
             yield from step.needs
 
     def order(self) -> set[Need]:
-        """Returns what the syncs are told to wait for."""
+        """Returns what the syncs are configured to wait for."""
         return {need for need in self.needs() if need.is_order}
 
     def deadlocks(self) -> Iterator[Deadlock]:

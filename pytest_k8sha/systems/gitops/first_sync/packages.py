@@ -189,7 +189,7 @@ def _doubt(package: RemotePackage, definition: Key) -> str:
     if _facts(package.name):
         return ""
 
-    # An operator that is named after the API group, and that is told to install its CRDs.
+    # An operator that is named after the API group, and that is configured to install its CRDs.
     is_operator = package.name.endswith(("-operator", "-controller")) and package.manages_crds
     is_namesake = not _stems(package.name).isdisjoint(definition.group.split("."))
     if is_namesake and (is_operator or True in _crd_switches(package)):
