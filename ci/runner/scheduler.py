@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from math import inf
 from typing import TYPE_CHECKING
+from urllib.parse import quote
 
 import click
 
@@ -147,7 +148,9 @@ class Scheduler:
 
     def _begin(self, lane: Lane) -> None:
         limit = self._margin * max(LONGER * lane.seconds, AT_LEAST)
-        self._running.append(LaneRun(lane, self._folder / lane.name, limit))
+        # The folder of `properties/sample` must not be inside that of `properties`.
+        folder = self._folder / quote(lane.name, safe="")
+        self._running.append(LaneRun(lane, folder, limit))
         self._say(f"{lane.name} begins: {lane.about}")
 
     def _ended(self, run: LaneRun) -> None:

@@ -340,6 +340,15 @@ def test_what_a_required_lane_installs_does_not_count_against_an_optional_one(
     assert set(scheduler.done) == {"first", "required", "any"}
 
 
+def test_a_lane_runs_after_one_whose_name_starts_with_its_own(tmp_path):
+    names = ["properties/sample", "properties"]
+    scheduler = Scheduler({}, history.History(tmp_path / "runs"), tmp_path / "lanes", 120)
+
+    scheduler.run(Lane(name, "", "any", 1, command=("true",)) for name in names)
+
+    assert all(scheduler.done[name].good for name in names)
+
+
 def test_a_lane_that_must_not_skip_fails_if_it_does(lane: Lane, tmp_path: Path) -> None:
     (tmp_path / "test_some.py").write_text(
         "import pytest\ndef test_a(): pass\ndef test_b(): pytest.skip('no kind')"
