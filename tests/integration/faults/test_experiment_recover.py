@@ -49,8 +49,10 @@ cluster = Cluster(state, Registry().get("local"), run=folder.run, private=folder
 """
 
 MEMBERS = f"""{HEAD}
-wanted = order("killed", sys.argv[1], members=eval(sys.argv[2]), blastRadius="100%", accept=["quorum", "outage"],
-               hold="300s", **eval(sys.argv[3]))
+wanted = experiment_spec(
+    "killed", sys.argv[1], members=eval(sys.argv[2]), blastRadius="100%", accept=["quorum", "outage"],
+    hold="300s", **eval(sys.argv[3])
+)
 def tell(phase):
     print(phase.name, "began" if phase.ended is None else "ended", flush=True)
 Experiment(cluster, wanted, engine_for(cluster, wanted), on_phase=tell).run()
