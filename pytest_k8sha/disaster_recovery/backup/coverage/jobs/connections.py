@@ -81,16 +81,14 @@ class JobConnections:
     @cached_property
     def bucket(self) -> str:
         """The URL of its bucket in the cloud. Empty if it has none, or a setting may name another endpoint."""
-        text = " ".join(
-            [self._settings.script, *self._settings.variables, *self._settings.variables.values()]
-        ).lower()
+        variables = self._settings.variables
+        text = " ".join([self._settings.script, *variables, *variables.values()]).lower()
         url = _BUCKET_URL.search(text)
         if not url:
             return ""
 
-        has_hidden_settings = any(
-            r.kind == "Secret" and not r.key for r in references(self._settings.pod)
-        )
+        secrets = [ref for ref in references(self._settings.pod) if ref.kind == "Secret"]
+        has_hidden_settings = any(not secret.key for secret in secrets)
         may_have_endpoint = self.uploads or "endpoint" in text or has_hidden_settings
         return "" if url[1] == "s3" and may_have_endpoint else url[0]
 
@@ -100,18 +98,16 @@ class JobConnections:
         found = [
             entry for entry in self._dependencies.unresolved if entry.caller == self._settings.name
         ]
-        if (
-            found
-            or self.dumped
-            or self._settings.pod.get("hostAliases")
-            or self._settings.pod.get("dnsConfig")
-        ):
+        pod = self._settings.pod
+        has_own_dns = pod.get("hostAliases") or pod.get("dnsConfig")
+        if found or self.dumped or has_own_dns:
             return found
 
         return [entry for entry in self._other_databases if not _is_outside(entry.host)]
 
     @cached_property
     def called(self) -> dict[Claim, list[Edge]]:
+        """The claims of all workloads that it connects to, each with those connections."""
         pairs = []
         for edge in self._edges:
             backends = self._dependencies.backends.get(edge.target, ())
@@ -127,9 +123,9 @@ class JobConnections:
             return False
 
         engines = engines_in(claim.programs)
-        return (
-            bool(engines & self._settings.engines) if engines else claim.content is Content.DATABASE
-        )
+        if not engines:
+            return claim.content is Content.DATABASE
+        return bool(engines & self._settings.engines)
 
     @property
     def has_outside_database(self) -> bool:
@@ -146,21 +142,16 @@ class JobConnections:
         The dependency map omits these, because it does not know that the program needs a host there.
         """
         hosts = self._objects.shared(Hosts)
+        caller = self._settings.name
+        namespace = self._settings.namespace
+
         found = []
         for source, detail, key, text in self._settings.entries:
             pattern = f"^{_HOST}" if _DATABASE_HOST.fullmatch(key) else _HOST_OPTION
             for host in re.findall(pattern, text.replace("\\\n", " ")):
                 is_local = host in {"localhost", "127.0.0.1"}
-                if not (
-                    is_local
-                    or is_redacted(host)
-                    or hosts.is_service(host, self._settings.namespace)
-                ):
-                    found.append(
-                        UnresolvedAddress(
-                            self._settings.name, host, source, detail, is_certain=False
-                        )
-                    )
+                if not (is_local or is_redacted(host) or hosts.is_service(host, namespace)):
+                    found.append(UnresolvedAddress(caller, host, source, detail, is_certain=False))
         return found
 
     def _names_store(self, edge: Edge) -> bool:
@@ -170,9 +161,8 @@ class JobConnections:
         host = parts_of(edge.target)[2]
         variable = edge.detail if edge.source == "environment" else ""
         if CLOUD_STORAGE.search(host):  # programs are downloaded from there too
-            return not re.search(
-                rf"(wget|curl)(?!.* -t ) .*{re.escape(host)}", self._settings.script
-            )
+            download = rf"(wget|curl)(?!.* -t ) .*{re.escape(host)}"
+            return not re.search(download, self._settings.script)
 
         option = rf"(--endpoint(-url)?[ =]|alias set \S+ |host add \S+ )\S*{re.escape(host)}"
         is_named = _STORE_NAME.search(as_words(f"{variable} {host}")) and not host.startswith("dl.")
