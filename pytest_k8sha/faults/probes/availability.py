@@ -183,6 +183,10 @@ class Probe:
         samples = self._recorded_samples()
         return _as_missed(samples, self.target.lost_in_tunnel(samples))
 
+    def has_timeouts(self) -> bool:
+        """Whether a request has timed out so far, even if `samples` blames that on a slow tunnel."""
+        return any(sample.outcome is RequestOutcome.TIMEOUT for sample in self._recorded_samples())
+
     def _recorded_samples(self) -> list[Sample]:
         if self._file is None:
             return []

@@ -20,7 +20,6 @@ from pytest_k8sha.faults.probes.node_ports import address_of, leads_to_all, node
 from pytest_k8sha.faults.probes.node_tunnel import with_route
 from pytest_k8sha.faults.probes.objective import Objective
 from pytest_k8sha.faults.probes.outage import Fault
-from pytest_k8sha.faults.probes.sample import RequestOutcome
 from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.rules.workloads.networking.service_frontends import (
     PATH,
@@ -223,7 +222,7 @@ class Traffic:
     def _may_be_denied(self, frontend: ServiceFrontend, probe: Probe) -> bool:
         """Whether a NetworkPolicy can explain the timeouts so far. The tunnel's requests come from its node, which
         reaches its own pods despite any policy. So a closed Service looks like one with some dead pods."""
-        if not any(sample.outcome is RequestOutcome.TIMEOUT for sample in probe.samples()):
+        if not probe.has_timeouts():
             return False
 
         policies = self._cluster.resource("networking.k8s.io/v1", "NetworkPolicy")

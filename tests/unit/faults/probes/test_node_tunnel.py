@@ -2,15 +2,18 @@
 
 import socket
 from contextlib import suppress
+from types import SimpleNamespace
 
 import pytest
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.faults.probes import node_tunnel
+from pytest_k8sha.faults.probes.availability import availability
 from pytest_k8sha.faults.probes.node_tunnel import TunnelMonitor, TunnelTarget, with_route
 from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.faults.probes.target import Target
+from pytest_k8sha.faults.probes.traffic import Traffic
 
 NODE_PORT = Target("http://127.0.0.2:30080/", headers={"Host": "shop"})
 NODE = {
@@ -109,3 +112,22 @@ def test_a_connection_that_is_still_opening_explains_a_timeout(fake_clock):
     target = TunnelTarget(NODE_PORT.url, monitor=TunnelMonitor(hang))
 
     assert target.monitor.connect() == {1}
+
+
+@pytest.mark.parametrize("policies", [["closed"], []])
+def test_a_slow_tunnel_does_not_hide_the_timeouts_that_a_policy_may_cause(
+    fake_clock, monkeypatch, policies
+):
+    """Once the tunnel is fast again, the denied requests would count as an outage."""
+    target = TunnelTarget(NODE_PORT.url, monitor=TunnelMonitor(connect_slowly))
+    now = clock.now()
+    timed_out = Sample(1, now, now, now + 40, RequestOutcome.TIMEOUT)
+    target.monitor.connect()
+
+    probe = availability(target)
+    monkeypatch.setattr(probe, "_recorded_samples", lambda: [timed_out])
+    cluster = SimpleNamespace(resource=lambda *_: SimpleNamespace(list=lambda _: policies))
+    frontend = SimpleNamespace(namespace="shop")
+
+    assert [sample.outcome for sample in probe.samples()] == [RequestOutcome.MISSED]
+    assert Traffic(cluster, [], None)._may_be_denied(frontend, probe) == bool(policies)
