@@ -59,6 +59,7 @@ NEEDS_A_CLUSTER = {
         "storage/ceph-quorum-on-one-node",
         "storage/ceph-too-few-hosts",
     ],
+    "it compares the running pods with their templates": ["references/service-port-not-deployed"],
     "a controller writes the object or the field": [
         "availability/api-stale-*",
         "availability/webhook-one-replica",
