@@ -372,6 +372,15 @@ def test_a_changed_value_fails_without_data_checksums(idle_backup, store):
     assert detection.codes(idle_backup.check()) == ["base-backup-damaged"]
 
 
+def test_a_source_without_a_system_identifier_passes_only_with_a_query(backup):
+    backup.entry["source"] = {"kind": "StatefulSet", "namespace": "shop", "name": "db"}
+    del backup.entry["query"]
+    assert backup.check().conclude()[0] is Verdict.INCONCLUSIVE
+
+    backup.entry["query"] = ALL_ORDERS
+    assert backup.check().conclude()[0] is Verdict.PASSED
+
+
 def test_a_false_query_fails(backup):
     backup.entry["query"] = "SELECT count(*) = 5 FROM orders"
 
