@@ -1,11 +1,11 @@
-"""Which containers a pod has: app containers, init containers and native sidecars.
+"""The app containers, init containers and native sidecars of a pod, and their volume mounts.
 
 https://kubernetes.io/docs/concepts/workloads/pods/sidecar-containers/
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 
@@ -28,3 +28,8 @@ def native_sidecars(pod_spec: Mapping[str, Any]) -> list[dict[str, Any]]:
 def long_running(pod_spec: Mapping[str, Any]) -> list[dict[str, Any]]:
     """Returns the app containers, then the native sidecars."""
     return [*(pod_spec.get("containers") or ()), *native_sidecars(pod_spec)]
+
+
+def volume_mounts(containers: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:
+    """Returns the volume mounts of these containers, in their order."""
+    return [mount for container in containers for mount in container.get("volumeMounts") or ()]

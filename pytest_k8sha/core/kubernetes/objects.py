@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 Object = dict[str, Any]
@@ -39,3 +39,11 @@ def value_at(obj: Any, path: str) -> Any:
 def is_being_deleted(obj: Mapping[str, Any]) -> bool:
     """Returns whether the object has a deletion timestamp."""
     return bool((obj.get("metadata") or {}).get("deletionTimestamp"))
+
+
+def with_default_spec(objects: Iterable[Object]) -> list[Object]:
+    """Returns the custom resources, with an empty ``spec`` where one is missing. The input is not changed.
+
+    Many CRDs do not require a spec, and their operators read a missing one as empty.
+    """
+    return [obj if "spec" in obj else {**obj, "spec": {}} for obj in objects]

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.objects import with_default_spec
 from pytest_k8sha.disaster_recovery.backup.schedules import allowed_age, describe
 from pytest_k8sha.extension import (
     ApiError,
@@ -80,8 +81,8 @@ def judge_volumes(judge: Judge, cluster: Cluster) -> None:
     `allow-recurring-job-while-volume-detached` is on. A volume that is being restored is skipped,
     and a linked clone needs no job. The check is not evaluated without a Longhorn volume.
     """
-    jobs = cluster.resource(API_VERSION, "RecurringJob").list()
-    volumes = cluster.resource(API_VERSION, "Volume").list()
+    jobs = with_default_spec(cluster.resource(API_VERSION, "RecurringJob").list())
+    volumes = with_default_spec(cluster.resource(API_VERSION, "Volume").list())
     if not volumes:
         raise NotEvaluated("there is no Volume")
 

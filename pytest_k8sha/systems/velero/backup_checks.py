@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube import normalize
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.durations import DAY, HOUR
+from pytest_k8sha.core.kubernetes.objects import with_default_spec
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.plan_file import duration
 from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
@@ -336,7 +337,7 @@ def check_schedules(cluster: Cluster, velero_plan: VeleroPlan, judge: Judge) -> 
 def scheduled(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> None:
     """Checks that an active Schedule fully backs up each namespace of the plan, and that its newest completed backup is
     recent and is retained for as long as the plan requires."""
-    schedules = cluster.resource(API, "Schedule").list(plan.namespace)
+    schedules = with_default_spec(cluster.resource(API, "Schedule").list(plan.namespace))
     completed = _local_backups(cluster, plan)
     omissions = omissions_of(judge, cluster, schedules, plan)
     has_unknown_omissions = any(f.is_inconclusive and f.object for f in judge.findings)
@@ -467,7 +468,7 @@ def _local_backups(cluster: Cluster, plan: VeleroPlan) -> list[dict[str, Any]]:
         for location in locations
         if value_at(location, "spec.accessMode") == "ReadOnly"
     }
-    listed = cluster.resource(API, "Backup").list(plan.namespace)
+    listed = with_default_spec(cluster.resource(API, "Backup").list(plan.namespace))
     completed = [backup for backup in listed if value_at(backup, "status.phase") == "Completed"]
     return [
         backup for backup in completed if backup["spec"].get("storageLocation") not in read_only

@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from pytest_k8sha.core.kubernetes.containers import volume_mounts
 from pytest_k8sha.disaster_recovery.backup.coverage.objects import REDACTED, is_redacted
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import OUTSIDE, State
 from pytest_k8sha.extension import annotations_of, labels_of, name_of, value_at
@@ -273,8 +274,8 @@ def _names_volume(pod: Object, annotation: str, claim: Claim) -> bool:
 
 def _is_mounted(pod: Object, claim: Claim) -> bool:
     name = claim.volume_name_in(pod)
-    containers = pod["spec"]["containers"]
-    return any(mount["name"] == name for c in containers for mount in c.get("volumeMounts") or [])
+    mounts = volume_mounts(pod["spec"]["containers"])
+    return any(mount["name"] == name for mount in mounts)
 
 
 def file_backup_limit(volume: Object) -> str:

@@ -10,7 +10,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.containers import long_running
+from pytest_k8sha.core.kubernetes.containers import long_running, volume_mounts
 from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
@@ -187,9 +187,8 @@ def _is_scratch(claim: Claim) -> bool:
     paths = []
     for pod in claim.pods[:1]:
         volume = claim.volume_name_in(pod)
-        for container in long_running(pod["spec"]):
-            mounts = container.get("volumeMounts") or []
-            paths += [mount["mountPath"] for mount in mounts if mount["name"] == volume]
+        mounts = volume_mounts(long_running(pod["spec"]))
+        paths += [mount["mountPath"] for mount in mounts if mount["name"] == volume]
     return bool(paths) and all(_SCRATCH.search(path) for path in paths)
 
 

@@ -12,6 +12,7 @@ from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
 from pytest_k8sha.clusters.providers.twin.snapshot import remedy_for
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, NotEvaluated
+from pytest_k8sha.core.kubernetes.objects import with_default_spec
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 
 if TYPE_CHECKING:
@@ -66,8 +67,8 @@ class ClusterObjects:
         if "." not in group or group.endswith(".k8s.io"):
             return items
 
-        # Many CRDs do not require a spec, and their operators read a missing one as empty.
-        return [obj if "spec" in obj else {**obj, "spec": {}} for obj in items]
+        key = (with_default_spec, group, kind)
+        return self.cluster.snapshot.once(key, lambda: with_default_spec(items))
 
     def require_copied(self, resource: str) -> None:
         """Raises `NotEvaluated` if the cluster is a copy that could not read a resource, such as ``cronjobs.batch``."""

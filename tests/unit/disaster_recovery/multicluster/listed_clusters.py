@@ -22,7 +22,9 @@ class ListedCluster:
         self.client = SimpleNamespace(
             discovery=discovery, get=lambda _: {"metadata": {"uid": name}}
         )
-        self.snapshot = SimpleNamespace(list=lambda _, kind: self.of_kind(kind))
+        self.snapshot = SimpleNamespace(
+            list=lambda _, kind: self.of_kind(kind), once=lambda _, read: read()
+        )
 
     def of_kind(self, kind):
         if kind == self.forbidden:

@@ -39,12 +39,16 @@ TARGET = {
 
 
 def judged(
-    labels: dict[str, str], status: dict[str, Any] | None = None, settings: Any = (), **spec: Any
+    labels: dict[str, str],
+    status: dict[str, Any] | None = None,
+    settings: Any = (),
+    jobs: Any = JOBS,
+    **spec: Any,
 ) -> tuple[Verdict, str]:
     """The verdict on one volume, beside these jobs."""
     meta = {"name": "pvc-1", "namespace": "longhorn", "labels": labels}
     volume = {"kind": "Volume", "metadata": meta, "spec": spec, "status": status or {}}
-    objects = {"RecurringJob": JOBS, "Volume": [volume]}
+    objects = {"RecurringJob": jobs, "Volume": [volume]}
     objects |= {"Setting": list(settings), "BackupTarget": [TARGET], "Backup": []}
     cluster: Any = SimpleNamespace(
         resource=lambda _, kind: SimpleNamespace(list=lambda: objects[kind])
@@ -73,6 +77,13 @@ def test_a_volume_belongs_to_jobs_by_its_labels(labels: dict[str, str], verdict:
     found, reason = judged(labels)
     assert found is verdict
     assert all(name in reason for name in labels if verdict is Verdict.FAILED)
+
+
+@pytest.mark.parametrize(("other_jobs", "verdict"), [(JOBS, Verdict.PASSED), ([], Verdict.FAILED)])
+def test_a_job_without_a_spec_neither_adds_nor_hides_a_backup(other_jobs, verdict):
+    empty = {"metadata": {"name": "empty", "namespace": "longhorn"}}
+
+    assert judged({}, jobs=[empty, *other_jobs])[0] is verdict
 
 
 def test_no_job_runs_for_a_volume_that_is_being_restored() -> None:

@@ -67,7 +67,11 @@ def cluster_of(objects, forbidden):
 
     return SimpleNamespace(
         client=SimpleNamespace(discovery=SimpleNamespace(preferred=list(map(_kind_of, objects)))),
-        snapshot=SimpleNamespace(list=list_kind, derived=lambda *_: list_kind("v1", "Secret")),
+        snapshot=SimpleNamespace(
+            list=list_kind,
+            once=lambda _, read: read(),
+            derived=lambda *_: list_kind("v1", "Secret"),
+        ),
         resource=lambda *_: SimpleNamespace(find=find_secret),
     )
 

@@ -446,6 +446,18 @@ def test_a_schedule_needs_backups_of_its_own_with_the_namespace(
     assert detection.failures(judge) == ([("namespace shop", code)] if code else [])
 
 
+def test_a_schedule_without_a_spec_backs_up_nothing():
+    objects = {"Schedule": [{"metadata": {"name": "s"}, "status": {"phase": "FailedValidation"}}]}
+    cluster = SimpleNamespace(
+        kinds=[], resource=lambda _, kind: SimpleNamespace(list=lambda *_: objects.get(kind, []))
+    )
+    judge = Judge()
+
+    velero.scheduled(judge, cluster, wanted())
+
+    assert detection.failures(judge) == [("namespace shop", "no-schedule")]
+
+
 @pytest.mark.parametrize(
     ("kept", "known", "verdict"),
     [

@@ -18,6 +18,7 @@ from pytest_k8sha.disaster_recovery.backup.coverage.objects import is_redacted
 from pytest_k8sha.rules.workloads.pod_specs.pod_references import references
 
 if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.dependencies.edges import Source
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
@@ -42,7 +43,7 @@ class JobSettings:
         self.name = f"CronJob {self.namespace}/{name_of(cronjob)}"
         self.containers = list(all_containers(self.pod))
 
-        self._config_maps = objects.shared(_ConfigMaps)
+        self._cluster = objects.cluster
 
     @cached_property
     def script(self) -> str:
@@ -91,7 +92,7 @@ class JobSettings:
     def entries(self) -> list[tuple[Source, str, str, str]]:
         """The source, description, key and text of each variable, command line and mounted file."""
         config_maps = {
-            (self.namespace, name): self._config_maps.data(self.namespace, name)
+            (self.namespace, name): _config_map_data(self._cluster, self.namespace, name)
             for name in config_map_names(self.pod)
         }
         return list(settings(self.pod, self.namespace, config_maps))
@@ -101,24 +102,17 @@ class JobSettings:
         return " ".join(map(program_of, self.containers))
 
 
-class _ConfigMaps:
+def _config_map_data(cluster: Cluster, namespace: str, name: str) -> dict[str, str]:
     """Gets each ConfigMap once, because the jobs of a namespace often share a script."""
 
-    def __init__(self, objects: ClusterObjects) -> None:
-        self._objects = objects
-        self._data: dict[tuple[str, str], dict[str, str]] = {}
-
-    def data(self, namespace: str, name: str) -> dict[str, str]:
-        if (namespace, name) not in self._data:
-            self._data[namespace, name] = self._get(namespace, name)
-        return self._data[namespace, name]
-
-    def _get(self, namespace: str, name: str) -> dict[str, str]:
+    def read() -> dict[str, str]:
         try:
-            resource = self._objects.cluster.client.resource("v1", "ConfigMap")
-            return resource.get(name, namespace).get("data") or {}
+            config_map = cluster.client.resource("v1", "ConfigMap").get(name, namespace)
         except RequestError:  # the job's commands then count as hidden
             return {}
+        return config_map.get("data") or {}
+
+    return cluster.snapshot.once((_config_map_data, namespace, name), read)
 
 
 def engines_in(text: str) -> set[str | None]:

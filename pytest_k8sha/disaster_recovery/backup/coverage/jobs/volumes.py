@@ -9,7 +9,7 @@ from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.containers import all_containers
+from pytest_k8sha.core.kubernetes.containers import all_containers, volume_mounts
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.storage import claim_of
 from pytest_k8sha.disaster_recovery.backup.coverage.jobs.scripts import COPY_PROGRAM
@@ -98,7 +98,7 @@ class JobVolumes:
 
     @cached_property
     def _mounts(self) -> dict[str, list[Object]]:
-        mounts = [mount for c in self._settings.containers for mount in c.get("volumeMounts") or ()]
+        mounts = volume_mounts(self._settings.containers)
         return grouped((mount["name"], mount) for mount in mounts)
 
     def _is_writable(self, volume: Object) -> bool:
@@ -120,5 +120,5 @@ def _mounted_directories(pod: Object, claim: Claim) -> set[PurePosixPath]:
     names = {
         volume["name"] for volume in pod.get("volumes") or () if claim_of(volume) == claim.name
     }
-    mounts = [mount for c in all_containers(pod) for mount in c.get("volumeMounts") or ()]
+    mounts = volume_mounts(all_containers(pod))
     return {PurePosixPath(mount.get("subPath") or "") for mount in mounts if mount["name"] in names}
