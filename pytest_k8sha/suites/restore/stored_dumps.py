@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.durations import format_hours
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, TransportError
-from pytest_k8sha.core.finding import Subject
+from pytest_k8sha.core.finding import Finding, Subject
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.owners import workload_of
 from pytest_k8sha.core.model import ObjectRef, Verdict
@@ -189,6 +189,7 @@ class _DumpRestore:
     only_database: str = ""
     """The one database of the server that was compared, if not all were."""
     _started: float = 0.0
+    _rto_finding: Finding | None = None
 
     def run(self, declared: Sequence[NamedDatabase]) -> None:
         """Tests the dump, and records every outcome, including errors, in `judge`."""
@@ -229,7 +230,10 @@ class _DumpRestore:
 
     def attempts(self) -> list[real_restores.RealRestore]:
         """Returns the restore for the table of recovery points. Empty if none was attempted."""
-        verdict, reason = self.judge.conclude()
+        # A restore that exceeds the RTO fails the check, but it still brings the data back.
+        findings = [finding for finding in self.judge.findings if finding is not self._rto_finding]
+        verdict, reason = Judge(findings=findings).conclude()
+
         is_loaded = "load" in self.steps
         # A skipped restore leaves only the finding about the age of the dump, which can pass.
         is_skipped = not self.is_compared and verdict in {Verdict.PASSED, Verdict.NOT_EVALUATED}
@@ -279,10 +283,8 @@ class _DumpRestore:
                 problem = f"was not restored within {timeout:g} s; the RTO is {self.rto:g} s"
                 raise BadDump(problem, "objective-exceeded") from None
 
-            subject = _subject(plan, ": restore time")
-            took = Interval.exactly(sum(self.steps.values()))
-            remedy = "restore less data, use physical backups, or relax the RTO"
-            within(self.judge, subject, took, self.rto, remedy, name=f"{plan}: restore time")
+            self._check_duration()
+
             login = database.login if isinstance(database, PodDatabase) else Login()
             server = Server(
                 cluster, plan.namespace, name_of(member), database.container(primary), login
@@ -393,6 +395,13 @@ class _DumpRestore:
 
     def _end_step(self, step: str) -> None:
         self.steps[step] = clock.now() - self._started - sum(self.steps.values())
+
+    def _check_duration(self) -> None:
+        subject = _subject(self.plan, ": restore time")
+        took = Interval.exactly(sum(self.steps.values()))
+        remedy = "restore less data, use physical backups, or relax the RTO"
+        within(self.judge, subject, took, self.rto, remedy, name=f"{self.plan}: restore time")
+        self._rto_finding = self.judge.findings[-1]
 
     def _check_age(self) -> None:
         """Checks the dump's age from when it began, because a recovery loses what was written after that."""

@@ -352,3 +352,23 @@ def test_only_a_compared_dump_is_a_passed_real_restore(
     trial.judge.that(is_fresh, "age", "it is a day old")
 
     assert [attempt.verdict for attempt in trial.attempts()] == expected
+
+
+@pytest.mark.parametrize(("is_complete", "expected"), [(True, "passed"), (False, "failed")])
+def test_a_slow_restore_fails_the_check_and_is_recorded_by_its_data(is_complete, expected):
+    trial = stored_dumps._DumpRestore(
+        Judge(),
+        SimpleNamespace(name="east"),
+        plan(),
+        rto=60,
+        steps={"load": 61},
+        workload=ObjectRef("StatefulSet", "db", "shop"),
+        is_compared=True,
+    )
+
+    trial._check_duration()
+    trial.judge.that(is_complete, "table orders", "it has 4 rows")
+
+    (attempt,) = trial.attempts()
+    assert (attempt.verdict, attempt.duration) == (expected, 61)
+    assert trial.judge.conclude()[0] is Verdict.FAILED
