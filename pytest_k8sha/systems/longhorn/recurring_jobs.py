@@ -196,7 +196,9 @@ def _overdue_backup(volume: Object, jobs: Sequence[Object]) -> Iterator[Finding]
 
         limit = allowed_age(spec.get("cron", ""))
         if limit is None:
-            message = f"the schedule {spec.get('cron')!r} of job {name} is invalid or never runs"
+            message = (
+                f"the schedule {spec.get('cron', '')!r} of job {name} is invalid or never runs"
+            )
             yield Finding.inconclusive(volume, message)
         elif age(since) > limit:
             observation = describe(last, f"job {name}", spec["cron"], limit)
@@ -237,6 +239,8 @@ def _job_coverage(volume: Object, backup_jobs: Sequence[Object], *, attaches: bo
 
     jobs = [job for job in backup_jobs if runs_for(job, volume)]
     tasks = ", ".join(f"{job['spec']['task']} by {job['metadata']['name']}" for job in jobs)
+    if jobs and not any(job["spec"].get("cron") for job in jobs):
+        return Finding.inconclusive(volume, f"{tasks}, but spec.cron is not set")
     if jobs and status.get("state") == "detached" and not attaches:
         reason = f"{tasks}; it is detached, and Longhorn's jobs skip it: check the date of its last backup"
         return Finding.inconclusive(volume, reason)

@@ -352,6 +352,9 @@ class _Schedule:
         if value_at(self.obj, "status.phase") == "FailedValidation":
             remedy = f"correct what status.validationErrors of {self.name} reports"
             return Method(State.INACTIVE, "is invalid", remedy)
+        if not self.obj["spec"].get("schedule"):
+            remedy = f"set spec.schedule of {self.name} to a cron expression"
+            return Method(State.INACTIVE, "has no cron expression", remedy)
 
         server = self.velero.server
         if server and server["spec"].get("replicas") == 0:

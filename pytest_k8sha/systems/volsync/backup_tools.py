@@ -163,6 +163,12 @@ class _Source:
 
     def _obstacle(self, sharing: Sequence[_Source]) -> Obstacle | None:
         spec = self.obj["spec"]
+        # Forks add movers, so any other field may be one.
+        if spec.keys() <= {"sourcePVC", "trigger", "paused"}:
+            return Obstacle("it has no replication method", self._repository_remedy)
+        if "restic" in spec and not value_at(spec, "restic.repository"):
+            return Obstacle("it names no restic repository", self._repository_remedy)
+
         if "syncthing" in spec and not value_at(spec, "syncthing.peers"):
             return Obstacle(
                 "it has no Syncthing peers",
@@ -186,6 +192,12 @@ class _Source:
                 "give each ReplicationSource a Secret with its own path in RESTIC_REPOSITORY",
             )
         return self._missing_snapshot_class() or self.objects.shared(_stopped_operator)
+
+    @property
+    def _repository_remedy(self) -> str:
+        return (
+            f"set spec.restic.repository of {self.name} to a Secret for a repository in {OUTSIDE}"
+        )
 
     def _missing_snapshot_class(self) -> Obstacle | None:
         movers = [value for value in self.obj["spec"].values() if isinstance(value, dict)]

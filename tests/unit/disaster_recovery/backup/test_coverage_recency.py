@@ -95,7 +95,10 @@ def velero(success, age=YEAR, *, namespaces=("shop",), tag="v1.18.1", name="nigh
 
 
 def cronjob(success, age=YEAR, *, schedule="0 2 * * *"):
-    pod = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}
+    pod = {
+        "containers": [{"name": "main", "volumeMounts": [{"name": "data", "mountPath": "/data"}]}],
+        "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}],
+    }
     spec = {"schedule": schedule, "jobTemplate": {"spec": {"template": {"spec": pod}}}}
     status = success and {"lastSuccessfulTime": ago(success)}
     return [make("batch/v1/CronJob", "backup", spec=spec, status=status, age=age)]
@@ -158,6 +161,13 @@ def test_a_schedule_without_a_recent_success_is_overdue(tool, success):
 @pytest.mark.parametrize("tool", SCHEDULED)
 def test_a_new_schedule_neither_passes_nor_fails(tool):
     assert answer_for(tool(None, HOUR)).state is State.UNKNOWN
+
+
+def test_a_new_schedule_of_velero_without_a_cron_expression_is_inactive():
+    schedule, *others = velero(None, HOUR)
+    del schedule["spec"]["schedule"]
+
+    assert answer_for([schedule, *others]).state is State.INACTIVE
 
 
 @pytest.mark.parametrize("tool", TOOLS)

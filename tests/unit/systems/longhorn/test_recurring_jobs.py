@@ -21,7 +21,7 @@ DEFAULT = LONGHORN["default_group"]
 def job(name: str, task: str, *groups: str, space: str = "longhorn") -> dict[str, Any]:
     return {
         "metadata": {"name": name, "namespace": space},
-        "spec": {"task": task, "groups": list(groups)},
+        "spec": {"task": task, "groups": list(groups), "cron": "@daily"},
     }
 
 
@@ -84,6 +84,13 @@ def test_a_job_without_a_spec_neither_adds_nor_hides_a_backup(other_jobs, verdic
     empty = {"metadata": {"name": "empty", "namespace": "longhorn"}}
 
     assert judged({}, jobs=[empty, *other_jobs])[0] is verdict
+
+
+def test_a_snapshot_job_without_a_schedule_does_not_pass():
+    unscheduled = job("never", "snapshot", DEFAULT)
+    del unscheduled["spec"]["cron"]
+
+    assert judged({}, jobs=[unscheduled])[0] is Verdict.INCONCLUSIVE
 
 
 def test_no_job_runs_for_a_volume_that_is_being_restored() -> None:

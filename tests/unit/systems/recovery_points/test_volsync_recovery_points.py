@@ -62,6 +62,8 @@ def source(success=HOUR, *, mover=None, status=(), age=YEAR, namespace="shop", *
             source(mover={"restic": {"repository": "gone"}}), State.BLOCKED, id="no-secret"
         ),
         pytest.param(source(None, mover={"syncthing": {}}), State.BLOCKED, id="no-peers"),
+        pytest.param(source(mover={"paused": False}), State.BLOCKED, id="no-mover"),
+        pytest.param(source(mover={"restic": {}}), State.BLOCKED, id="no-repository"),
         pytest.param(
             source(None, mover={"external": {"provider": "a"}}), State.UNKNOWN, id="external"
         ),
