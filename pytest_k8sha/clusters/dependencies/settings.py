@@ -58,7 +58,7 @@ def settings(pod: Object, namespace: str, config_maps: ConfigMaps) -> Iterator[_
 
         arguments = command_line(container)
         if arguments:
-            line = _expanded(_command_line(arguments), environment)
+            line = _expanded(shell_line(arguments), environment)
             yield "arguments", f"container {container['name']}", "", line
 
         for mount in container.get("volumeMounts") or ():
@@ -87,7 +87,7 @@ def _value_with_port(name: str, environment: Mapping[str, str]) -> str:
     return f"{value}:{port}" if port.isdigit() else value
 
 
-def _command_line(arguments: list[Any]) -> str:
+def shell_line(arguments: list[Any]) -> str:
     """Joins arguments. One with several words, such as the script of ``sh -c``, becomes a command of its own."""
     parts = []
     for argument in map(str, arguments):

@@ -171,9 +171,11 @@ def check_coverage(
     a network policy keeps it from its database or store. Secrets are checked if they can be listed.
 
     Nor does a CronJob count if it dumps only the schema, leaves the dump in its container, or only
-    downloads, prunes or makes a dry run. If it also runs an unknown program, or mounts only a part
-    of the claim, the claim is skipped. So it is if a Velero Backup expires before the next one, if
-    two CloudNativePG Clusters share an archive, or if VolSync found no files.
+    downloads, prunes or makes a dry run. If it also runs an unknown program, copies only a part of
+    the claim, or runs a script that cannot be read from its ConfigMap, the claim is skipped. Paths are
+    compared only in a script without variables, conditions and unknown programs. A claim is also
+    skipped if a Velero Backup expires before the next one, if two CloudNativePG Clusters share an
+    archive, or if VolSync found no files.
 
     A store is inside the cluster if it is a Service with pods, the address of a node, pod or load
     balancer, the host of an Ingress or route, a claim on a disk, a `hostPath` or an `emptyDir`. It

@@ -91,7 +91,8 @@ def _omission(job: BackupJob, claim: Claim) -> Obstacle | None:
         return Obstacle(job.defect.problem, job.defect.remedy, is_certain=is_certain)
     if claim not in job.connections.dumped and job.volumes.lacks_files_of(claim):
         return Obstacle(
-            "its volumeMounts leave out files that the workload mounts", is_certain=False
+            "its volumeMounts or commands leave out files that the workload mounts",
+            is_certain=False,
         )
     return None
 

@@ -242,7 +242,7 @@ def _meant_namespaces(
             "broken",
             "{object} {targets|target} a port that some or all of the pods do not have",
             code="unknown-target-port",
-            remedy="Set targetPort to a port that the containers declare, or narrow the selector.",
+            remedy="Set targetPort and protocol to those of a container port, or narrow the selector.",
         ),
         Cause("unknown-target-port", code=service_endpoints.WRONG_PORT),
         Cause(
@@ -274,14 +274,15 @@ def check_selectors(inventory: Inventory, judge: Judge) -> None:
     skips selectors that match no pod by design, such as the replica Service of a single-instance
     database. Pod templates count too, so a Service passes if all its workloads are scaled to zero.
 
-    A named target port fails if the running pods lack it and no rollout will add it: the workload that
-    declares it is paused, is scaled to zero, or keeps its pods because of OnDelete or a partition. If an
-    operator may still replace those pods, the result is inconclusive.
+    A Service's label or named target port fails if the running pods lack it and no rollout will add it:
+    the workload that declares it is paused, is scaled to zero, or keeps its pods because of OnDelete or
+    a partition. The result is inconclusive for a port number, or if an operator may still replace the pods.
 
     A Service also fails if it selects the pods of a Job, a CronJob or a worker that do not have its
-    target port, or if the protocols of the two ports differ. A port need not be declared, so a
-    target port's number fails only if the pod template does not mention it, and declares another
-    port that no Service uses. That is a suggestion unless a setting or a probe confirms the other port.
+    target port, or if the protocols of the two ports differ. A number that is declared for TCP, the
+    default, may serve UDP too, so that is not reported. A port need not be declared, so a target
+    port's number fails only if the pod template does not mention it, and declares another port that
+    no Service uses. That is a suggestion unless a setting or a probe confirms the other port.
 
     These findings are also suggestions: a budget that selects nothing while no similar workload lacks one,
     a port or Service that is only for metrics, and one wrong port of a headless Service.

@@ -1,6 +1,9 @@
-"""A named target port must be in a running pod, or in a template that is being rolled out."""
+"""A Service's labels and target ports must be in a running pod, or in a template that is being rolled out."""
 
 from __future__ import annotations
+
+from copy import deepcopy
+from dataclasses import replace
 
 import pytest
 
@@ -37,6 +40,37 @@ class TestWithoutARollout:
         running[-1]["spec"] |= WITH_PORT
 
         assert judged(running, web).is_passed
+
+    @pytest.mark.parametrize("target", ["http", 8080])
+    def test_a_label_that_no_pod_has_fails(self, spec, target):
+        web = workload(pod=WITH_PORT, **spec)
+        running = deepcopy(pods(web, "a", "b", "c"))
+        changed = deepcopy(service())
+        web.obj["spec"]["template"]["metadata"]["labels"] = {**web.labels, "version": "2"}
+        changed["spec"]["selector"]["version"] = "2"
+        changed["spec"]["ports"][0]["targetPort"] = target
+
+        [finding] = selectors(inventory(replace(web), services=[changed], pods=running))
+
+        assert finding.is_failed
+        assert finding.code == "selects-no-pod"
+
+    @pytest.mark.parametrize(
+        ("numbers", "verdict"),
+        [([9000], Verdict.INCONCLUSIVE), ([8080], Verdict.PASSED), ([], Verdict.PASSED)],
+    )
+    def test_a_number_is_compared_with_the_running_pods(self, spec, numbers, verdict):
+        web = workload(pod=WITH_PORT, **spec)
+        running = pods(web, "a", "b", "c")
+        ports = [{"containerPort": number} for number in numbers]
+        for pod in running:
+            pod["spec"]["containers"] = [{"name": "web", "ports": ports}]
+        by_number = deepcopy(service())
+        by_number["spec"]["ports"][0]["targetPort"] = 8080
+
+        [finding] = selectors(inventory(web, services=[by_number], pods=running))
+
+        assert finding.verdict is verdict
 
     def test_a_manifest_is_judged_by_its_template(self, spec):
         assert judged([], workload(pod=WITH_PORT, **spec)).is_passed

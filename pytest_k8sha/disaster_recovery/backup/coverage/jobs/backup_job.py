@@ -74,13 +74,16 @@ class BackupJob:
     @cached_property
     def defect(self) -> ScriptDefect | None:
         """Why its commands save no data. None if some of them are in its image, or are redacted."""
+        if any(container.lacks_script for container in self.settings.job_containers):
+            problem = "the script that it runs could not be read from its ConfigMap"
+            return ScriptDefect(problem, remedy="", is_certain=False)
         if not self.settings.shows_commands:
             return None
 
         has_destination = bool(self.volumes.writable) or self._has_upload
         defect = self._copy_in_container
         if not defect:
-            defect = defect_of(self.settings.script, has_destination=has_destination)
+            defect = defect_of(self._script, has_destination=has_destination)
 
         if defect and not all(container.get("command") for container in self.settings.containers):
             return replace(defect, is_certain=False)  # the image's entry point may do more
@@ -101,6 +104,12 @@ class BackupJob:
         if self.settings.has_hidden_steps:  # a temporary volume is then probably not the last place
             local = [store for store in local if store.survives is not Survives.NOTHING]
         return min([*remote, *local], key=lambda store: store.survives, default=Store(""))
+
+    @property
+    def _script(self) -> str:
+        """What it runs, if that is known. Otherwise, all of its mounted files count."""
+        known = self.settings.known_script
+        return self.settings.script if known is None else known
 
     @property
     def _has_upload(self) -> bool:
@@ -137,4 +146,4 @@ class BackupJob:
         paths = [path.lower() for path in self.volumes.mount_paths]
         if is_redacted(paths):
             return None
-        return copy_in_container(self.settings.script, paths)
+        return copy_in_container(self._script, paths)

@@ -31,6 +31,11 @@ _OUTPUT = re.compile(
     r"(?:tar -?(?=[a-z]*c)[a-z]*f|tar .*--file|zip(?: -\w+)*)[ =](\S+).*|(?:cp|mv|rsync)(?!.* --?t) .* (\S+)"
 )
 """Matches a command that copies files, and captures where it writes them."""
+_EARLY_EXIT = re.compile(r"[^|&(]*?(^|;)[ \t]*exit( 0)?[ \t]*(;|$)", re.MULTILINE)
+"""Matches a script up to a successful exit that cannot depend on the result of another command."""
+_UNRESOLVED_PATHS = re.compile(r"[$`?{\[]|\.\.|\bcd\b|-from\b| -t |--pattern")
+"""Matches variables, patterns and lists of files, with which a script may copy any path."""
+_DATE = r"\$\(date[^()]*\)"
 
 
 @dataclass(frozen=True)
@@ -39,6 +44,50 @@ class ScriptDefect:
     remedy: str
     is_certain: bool
     """False if the script also runs a program that is not known, and may save the data."""
+
+
+def normalized(script: str) -> str:
+    """Returns a script as the other functions expect it: in lower case, and without comment lines."""
+    return re.sub(r"(?m)^[ \t]*#.*", "", script.lower())
+
+
+def has_only_known_programs(script: str) -> bool:
+    """False for any script with a condition, a loop or a function, whose keywords count as programs."""
+    programs = {program for program, _ in _commands(script)}
+    return programs <= _DUMPS | _COPIES | _TRANSFERS | _LOCAL
+
+
+def has_transfer(script: str) -> bool:
+    return any(program in _TRANSFERS for program, _ in _commands(script))
+
+
+def until_exit(script: str) -> str:
+    """Returns the part of a script that runs. The script must have only known programs."""
+    match = _EARLY_EXIT.match(script)
+    return match[0] if match else script
+
+
+def copied_paths(script: str) -> list[PurePosixPath]:
+    """Returns the paths that a script with only known programs may copy: the root if they are not known."""
+    everything = [PurePosixPath("/")]
+    lines = [line for program, line in _commands(script) if program not in _WITHOUT_EFFECT]
+    if not lines:
+        return []
+    if _UNRESOLVED_PATHS.search(re.sub(_DATE, "", script)):
+        return everything
+
+    paths: list[PurePosixPath] = []
+    for line in lines:
+        program, *words = re.split(r"[ =<>]+", line)
+        absolute = [word.partition("*")[0] for word in words if word.startswith("/")]
+
+        # A copy has a source and a destination. One that is not among these is a relative path.
+        remote = [word for word in words if ":" in word or word == "-"]
+        required = 1 if program == "restic" else 2
+        if program in _COPIES | _TRANSFERS and len(absolute + remote) < required:
+            return everything
+        paths += map(PurePosixPath, absolute)
+    return paths or everything
 
 
 def defect_of(script: str, *, has_destination: bool) -> ScriptDefect | None:
@@ -66,8 +115,8 @@ def defect_of(script: str, *, has_destination: bool) -> ScriptDefect | None:
         problem = "its transfers are only dry runs, downloads or maintenance"
         return ScriptDefect(problem, remedy, is_known and not dumps)
 
-    if programs and programs <= _WITHOUT_EFFECT:
-        return ScriptDefect("none of its commands copies data", remedy, is_certain=True)
+    if programs <= _WITHOUT_EFFECT:
+        return ScriptDefect("none of its commands copies data", remedy, is_certain=bool(programs))
     return None
 
 
@@ -105,7 +154,7 @@ def _may_be_mounted(path: PurePosixPath, mount_paths: Sequence[str]) -> bool:
 
 def _commands(script: str) -> Iterator[tuple[str, str]]:
     """Yields the program and the line of each command. What is split wrongly counts as an unknown program."""
-    text = re.sub(r"\\\n|[\"']|\$\(date[^()]*\)|\d?>&\d", "", script)
+    text = re.sub(rf"\\\n|[\"']|{_DATE}|\d?>&\d", "", script)
     for part in re.split(r"[\n;|&(`]", text):
         words = _PREFIX.sub("", " ".join(part.split())).split()
         if words:

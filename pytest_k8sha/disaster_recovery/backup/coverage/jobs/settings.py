@@ -13,7 +13,13 @@ from pytest_k8sha.core.kubernetes.flags import command_line
 from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
-from pytest_k8sha.disaster_recovery.backup.coverage.jobs.scripts import COPY_PROGRAM, DUMP_PROGRAM
+from pytest_k8sha.disaster_recovery.backup.coverage.jobs.containers import JobContainer
+from pytest_k8sha.disaster_recovery.backup.coverage.jobs.scripts import (
+    COPY_PROGRAM,
+    DUMP_PROGRAM,
+    has_transfer,
+    normalized,
+)
 from pytest_k8sha.disaster_recovery.backup.coverage.objects import is_redacted
 from pytest_k8sha.rules.workloads.pod_specs.pod_references import references
 
@@ -49,7 +55,21 @@ class JobSettings:
     def script(self) -> str:
         """Its command lines and mounted files, in lower case and without comment lines."""
         texts = [text for source, _, _, text in self.entries if source != "environment"]
-        return re.sub(r"(?m)^[ \t]*#.*", "", "\n".join(texts).lower())
+        return normalized("\n".join(texts))
+
+    @cached_property
+    def job_containers(self) -> list[JobContainer]:
+        return [JobContainer(each, self.pod, self._config_maps) for each in self.containers]
+
+    @cached_property
+    def known_script(self) -> str | None:
+        """All that its containers run. None unless that is known of each."""
+        scripts = []
+        for container in self.job_containers:
+            if container.known_script is None:
+                return None
+            scripts.append(container.known_script)
+        return "\n".join(scripts)
 
     @cached_property
     def variables(self) -> dict[str, str]:
@@ -67,6 +87,9 @@ class JobSettings:
     @cached_property
     def may_upload(self) -> bool:
         """Whether it has a program or a credential with which it can send data elsewhere."""
+        if self.known_script is not None and not has_transfer(self.known_script):
+            return False
+
         names = [reference.name for reference in references(self.pod) if reference.kind == "Secret"]
         text = as_words("\n".join([self._programs, self.script, *self.variables, *names]))
         if self.repository.startswith("/"):
@@ -91,11 +114,13 @@ class JobSettings:
     @cached_property
     def entries(self) -> list[tuple[Source, str, str, str]]:
         """The source, description, key and text of each variable, command line and mounted file."""
-        config_maps = {
-            (self.namespace, name): _config_map_data(self._cluster, self.namespace, name)
-            for name in config_map_names(self.pod)
-        }
+        config_maps = {(self.namespace, name): data for name, data in self._config_maps.items()}
         return list(settings(self.pod, self.namespace, config_maps))
+
+    @cached_property
+    def _config_maps(self) -> dict[str, dict[str, str]]:
+        names = config_map_names(self.pod)
+        return {name: _config_map_data(self._cluster, self.namespace, name) for name in names}
 
     @cached_property
     def _programs(self) -> str:

@@ -73,8 +73,12 @@ class JobVolumes:
         }
 
     def lacks_files_of(self, claim: Claim) -> bool:
-        """Whether the claim's pods mount a directory of it that this job does not mount."""
-        own = _mounted_directories(self._settings.pod, claim)
+        """Whether the claim's pods mount a directory of it that this job does not copy."""
+        own = set[PurePosixPath]()
+        for name in _volume_names(self._settings.pod, claim):
+            for container in self._settings.job_containers:
+                own.update(container.copied_directories(name))
+
         used = {path for pod in claim.pods for path in _mounted_directories(pod["spec"], claim)}
         return any(own.isdisjoint({path, *path.parents}) for path in used)
 
@@ -115,10 +119,12 @@ class JobVolumes:
         return " ".join([volume["name"], claim_of(volume), *paths])
 
 
+def _volume_names(pod: Object, claim: Claim) -> set[str]:
+    return {volume["name"] for volume in pod.get("volumes") or () if claim_of(volume) == claim.name}
+
+
 def _mounted_directories(pod: Object, claim: Claim) -> set[PurePosixPath]:
-    """Returns the directories of a claim that a pod mounts."""
-    names = {
-        volume["name"] for volume in pod.get("volumes") or () if claim_of(volume) == claim.name
-    }
-    mounts = volume_mounts(all_containers(pod))
-    return {PurePosixPath(mount.get("subPath") or "") for mount in mounts if mount["name"] in names}
+    """Returns the directories of a claim that a pod mounts, in lower case like the paths of a script."""
+    names = _volume_names(pod, claim)
+    mounts = [mount for mount in volume_mounts(all_containers(pod)) if mount["name"] in names]
+    return {PurePosixPath((mount.get("subPath") or "").lower()) for mount in mounts}
