@@ -58,15 +58,16 @@ class Check:
 def find(check_id: str) -> Check:
     """Loads a built-in or third-party check with its fixtures. Raises `UsageError` with similar ids."""
     path = _test_file(str(check_id))
-    definitions = runpy.run_path(str(path))
+    definitions = list(runpy.run_path(str(path)).items())
     conftest = bundled("suites", suite_of(path)) / "conftest.py"
     if conftest.exists():
-        # As in pytest, a fixture of the test file overrides one of conftest.py.
-        definitions = runpy.run_path(str(conftest)) | definitions
+        # As in pytest, a fixture of the test file overrides one of conftest.py. Another name, such as that of an
+        # imported module, does not.
+        definitions = [*runpy.run_path(str(conftest)).items(), *definitions]
 
     checks = {}
     fixtures = {}
-    for name, value in definitions.items():
+    for name, value in definitions:
         spec = spec_of(value)
         if spec:
             checks[spec.id] = spec, value

@@ -9,7 +9,7 @@ from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.dependencies.settings import config_map_names, settings
-from pytest_k8sha.core.kubernetes.containers import all_containers
+from pytest_k8sha.core.kubernetes.containers import all_containers, long_running
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of, template_of
 from pytest_k8sha.core.kubernetes.selectors import covers
@@ -60,7 +60,7 @@ class ServerSettings:
                     yield replace(ref, is_local=variable in self.local_variables)
 
     def _is_server(self, workload: Object) -> bool:
-        containers = pod_spec_of(workload).get("containers") or ()
+        containers = long_running(pod_spec_of(workload))
         return any(has_server_image(self.engine, container) for container in containers)
 
     def _source(self, objects: ClusterObjects, server: Object) -> str:
