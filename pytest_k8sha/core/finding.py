@@ -37,6 +37,31 @@ class Location:
         }
 
 
+@dataclass(frozen=True)
+class RootCause:
+    """The object that causes a finding about another object. Findings with the same ``name`` and ``object`` are one
+    problem, whatever their checks::
+
+        RootCause("priority-class-missing", "PriorityClass high does not exist", "Create it.", ref)
+
+    Give it to a finding only if ``remedy`` alone removes that finding. It is not part of the finding's identity.
+    """
+
+    name: str
+    """The id of the entry in the to-do list, such as ``too-few-nodes``. It never changes."""
+    title: str
+    """States the fact. Every affected team reads it, so it does not name the affected objects."""
+    remedy: str
+    object: ObjectRef | None = None
+    """None for a fact about the whole cluster."""
+
+    def as_dict(self) -> dict[str, Any]:
+        fields: dict[str, Any] = {"name": self.name, "title": self.title, "remedy": self.remedy}
+        if self.object:
+            fields["object"] = self.object.as_dict()
+        return fields
+
+
 class Details(TypedDict, total=False):
     """The optional parts of a finding. `Finding` describes most of them."""
 
@@ -58,6 +83,8 @@ class Details(TypedDict, total=False):
     variant: str
     replay: str
     no_fix_reason: str
+    title: str
+    caused_by: RootCause | None
 
 
 @dataclass(frozen=True)
@@ -107,6 +134,9 @@ class Finding:
     """For a problem of a fault search, the command that runs the test with the faults that show it."""
     no_fix_reason: str = dataclasses.field(default="", compare=False)
     """Why it has no ``fix``, if findings with its cause usually have one."""
+    title: str = dataclasses.field(default="", compare=False)
+    """Replaces the title of its cause with the specific fact, such as ``{object} can read every Secret``."""
+    caused_by: RootCause | None = dataclasses.field(default=None, compare=False)
     severity: str | None = None
     """For the finding of a lint rule, a severity that replaces that of the rule."""
 
@@ -183,6 +213,8 @@ class Finding:
             "variant": self.variant,
             "replay": self.replay,
             "no_fix_reason": self.no_fix_reason,
+            "title": self.title,
+            "caused_by": self.caused_by and self.caused_by.as_dict(),
         }
         for key, value in optional.items():
             if value:

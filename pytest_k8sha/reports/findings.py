@@ -15,7 +15,7 @@ from functools import lru_cache
 from hashlib import sha256
 from typing import Any
 
-from pytest_k8sha.core.finding import Location
+from pytest_k8sha.core.finding import Location, RootCause
 from pytest_k8sha.core.fix import Fix  # noqa: TC001 - pydantic reads the annotation
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef, Verdict
@@ -93,6 +93,8 @@ class Offender:
     no_fix_reason: str = field(default="", compare=False)
     unread: tuple[str, ...] | None = field(default=None, compare=False)
     """What its check could not read when it reported it. None if the record does not say."""
+    title: str = field(default="", compare=False)
+    caused_by: RootCause | None = field(default=None, compare=False)
 
     def __post_init__(self) -> None:
         """Completes a finding without an object, whether it comes from a record or a baseline."""
@@ -204,6 +206,8 @@ def _offender(finding: Finding, result: Result, unread: Unread, *, foreign: bool
         replay=finding.replay,
         no_fix_reason=finding.no_fix_reason,
         unread=unread.for_objects([ref, *related]),
+        title=finding.title,
+        caused_by=finding.caused_by,
     )
 
 

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 from pytest_k8sha.core import renamed_tests
 from pytest_k8sha.core.errors import LOG
 from pytest_k8sha.core.finding import Finding as RuleFinding
-from pytest_k8sha.core.finding import Location
+from pytest_k8sha.core.finding import Location, RootCause
 from pytest_k8sha.core.fix import Fix  # noqa: TC001 - `fields.read` evaluates the annotation
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef, Purpose, Severity, Verdict
@@ -83,6 +83,10 @@ class Finding(RuleFinding):
     variant: Words = field(default="", kw_only=True, compare=False)
     replay: Words = field(default="", kw_only=True, compare=False)
     no_fix_reason: Words = field(default="", kw_only=True, compare=False)
+    title: Words = field(default="", kw_only=True, compare=False)
+    caused_by: Annotated[RootCause | None, Else(None)] = field(
+        default=None, kw_only=True, compare=False
+    )
     purpose: Annotated[Purpose | None, Else(None)] = field(
         default=None, kw_only=True, compare=False
     )

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 _TEXTS = frozenset(
     {"reason", "unfinished", "tables", "subject", "seen", "rule", "remedy", "name", "cause"}
 )
-_TEXTS |= {"object", "related", "location", "replay", "no_fix_reason"}
+_TEXTS |= {"object", "related", "location", "replay", "no_fix_reason", "title", "caused_by"}
 """The fields of a result, and of a finding, whose text comes from the test."""
 _TIMELINE_TEXTS = frozenset({"subject", "target", "broken", "name", "said", "reason"})
 """The same for a timeline, which quotes the errors of requests and writes."""

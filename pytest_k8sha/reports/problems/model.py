@@ -88,6 +88,18 @@ class Problem:
     """For a problem of a fault search, the call, such as ``web -> db``. ``object`` is then the caller."""
     replay: str = ""
     """For a problem of a fault search, the command that shows it again."""
+    parts: tuple[Problem, ...] = field(default=(), compare=False)
+    """If it is the problem of a root cause: the problems of single objects that it combines, the gravest first."""
+
+    @property
+    def affected(self) -> tuple[Problem, ...]:
+        """The gravest part for each object other than its own. Accepted parts are left out while others are open."""
+        open_parts = [part for part in self.parts if not part.accepted]
+        by_object: dict[str, Problem] = {}
+        for part in open_parts or self.parts:
+            if part.object != self.object:
+                by_object.setdefault(part.object, part)
+        return tuple(by_object.values())
 
     @property
     def entry(self) -> tuple[str, ...]:
