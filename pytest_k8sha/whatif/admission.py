@@ -6,7 +6,7 @@ A replacement is a copy of the running pod, so it keeps what mutating webhooks a
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
@@ -16,11 +16,14 @@ from pytest_k8sha.core.kubernetes import pod_quotas
 from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.selectors import covers
+from pytest_k8sha.core.kubernetes.storage import claim_of
+from pytest_k8sha.rules.workloads import root_causes
 from pytest_k8sha.rules.workloads.admission import admission_requests
 from pytest_k8sha.rules.workloads.pod_specs import pod_references
 from pytest_k8sha.rules.workloads.restarts.placement import DEFAULT_SCHEDULERS
 from pytest_k8sha.whatif import stateful_sets
 from pytest_k8sha.whatif.outcomes import Cause
+from pytest_k8sha.whatif.unread_resources import VOLUMES
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
@@ -32,6 +35,11 @@ _SET_LATER = frozenset(
 )
 """The fields of a pod's spec that admission, the scheduler or a later request sets."""
 _MOUNTED = {"Secret": "secrets", "ConfigMap": "configmaps"}
+_NEEDED_FOR_ADMISSION = {
+    "PriorityClass": "priorityclasses.scheduling.k8s.io",
+    "RuntimeClass": "runtimeclasses.node.k8s.io",
+    "ServiceAccount": "serviceaccounts",
+}
 
 
 @dataclass
@@ -94,7 +102,8 @@ class Admission:
         if not replica.controller:
             return Replacement(pod, Cause("no-controller", "no controller replaces the pod"))
 
-        result = Replacement(pod, self._missing_reference(replica), list(_conditions(replica)))
+        missing = self._missing_reference(replica, _MOUNTED)
+        result = Replacement(pod, missing, list(_conditions(replica)))
         try:
             result.manifest = self._dry_run(replica)
         except ApiError as error:
@@ -109,11 +118,18 @@ class Admission:
                 is_denied = error.status == 403
 
             if is_denied:
-                result.cause = Cause("rejected", f"admission rejects a new pod ({message})")
+                missing = self._missing_reference(replica, _NEEDED_FOR_ADMISSION)
+                text = f"admission rejects a new pod ({message})"
+                result.cause = Cause("rejected", text, root=missing.root if missing else None)
             else:
                 result.conditions.append(
                     f"the cluster admits a pod that the copy could not evaluate ({message})"
                 )
+
+        # The scheduler would take a volume that was not read for a missing one.
+        if replica.claims and self._source.snapshot.unread.keys() & set(VOLUMES):
+            result.manifest = _without_claims(result.manifest)
+            result.conditions.append("another node can mount its volumes, which could not be read")
 
         namespace = self._source.find("namespaces", replica.namespace) or {
             "metadata": {"name": replica.namespace}
@@ -173,22 +189,32 @@ class Admission:
 
         return {**pod, "spec": {**pod["spec"], **changes}}
 
-    def _missing_reference(self, replica: Replica) -> Cause | None:
-        """Returns the cause if a Secret or ConfigMap that the pod needs is missing. Skips kinds that were not read."""
-        for reference in pod_references.references(replica.pod["spec"]):
-            resource = _MOUNTED.get(reference.kind, "")
-            if (
-                resource not in self._source.snapshot.objects
-                or resource in self._source.snapshot.unread
-            ):
+    def _missing_reference(self, replica: Replica, resources: Mapping[str, str]) -> Cause | None:
+        """Returns the cause if the pod needs a missing object of one of the kinds. Skips kinds that were not read."""
+        snapshot = self._source.snapshot
+        # A pod keeps the name of a default class that was deleted, but its replacement does not need it.
+        class_name = replica.template.get("priorityClassName", "")
+        spec = replica.pod["spec"] | {"priorityClassName": class_name}
+
+        for reference in pod_references.references(spec):
+            resource = resources.get(reference.kind, "")
+            if resource not in snapshot.objects or resource in snapshot.unread:
                 continue
 
-            problem = reference.problem(
-                self._source.find(resource, reference.name, replica.namespace)
-            )
+            namespace = "" if reference.kind in pod_references.CLUSTER_SCOPED else replica.namespace
+            obj = self._source.find(resource, reference.name, namespace)
+            problem = reference.problem(obj)
             if problem:
-                return Cause("missing-reference", f"{reference.kind} {reference.name} {problem}")
+                missing = reference if obj else reference._replace(key="")
+                root = root_causes.missing_object(missing, namespace, [replica.pod])
+                text = f"{reference.kind} {reference.name} {problem}"
+                return Cause("missing-reference", text, root=root)
         return None
+
+
+def _without_claims(pod: Object) -> Object:
+    volumes = [volume for volume in pod["spec"]["volumes"] if not claim_of(volume)]
+    return pod | {"spec": pod["spec"] | {"volumes": volumes}}
 
 
 def other_scheduler(replica: Replica) -> str:

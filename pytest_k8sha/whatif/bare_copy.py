@@ -42,18 +42,14 @@ if TYPE_CHECKING:
     from pytest_k8sha.whatif.replicas import Source
 
 _WORKLOADS = ("deployments.apps", "replicasets.apps", "statefulsets.apps")
-_REQUIRED = (
-    "namespaces",
-    "persistentvolumes",
-    "persistentvolumeclaims",
-    *_WORKLOADS,
-    "poddisruptionbudgets.policy",
-)
+_REQUIRED = ("namespaces", *_WORKLOADS)
 """A scenario is inconclusive if one of these resources could not be read."""
 _ADMISSION = ("namespaces", "limitranges", POLICIES, BINDINGS, *control_plane.ADMISSION_PLUGINS)
 """The resources that the API server caches for admission."""
 _SCHEDULING = (
-    *_REQUIRED[1:],
+    *unread_resources.VOLUMES,
+    *_WORKLOADS,
+    unread_resources.BUDGETS,
     "replicationcontrollers",
     *(f"{plural}.storage.k8s.io" for plural in ("storageclasses", "csinodes", "csidrivers")),
 )

@@ -9,13 +9,17 @@ from __future__ import annotations
 import json
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from functools import cache, cached_property
+from itertools import accumulate, chain
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes import pod_resources, quantity
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.rules.workloads.cluster_nodes.new_nodes import NewNodes
+from pytest_k8sha.rules.workloads.scheduler.spread_terms import required_affinity
 from pytest_k8sha.whatif import unschedulable
 from pytest_k8sha.whatif.outcomes import CAPACITY, Cause, ScenarioOutcome, Shortage
 from pytest_k8sha.whatif.replicas import Replica, accepts
@@ -140,6 +144,7 @@ class Capacity:
             return {}
 
         arrivals, free = self._arrivals()
+        with_room = self._with_room_in_any_order(arrivals, free)
         competitors: dict[str, set[str]] = {}
         # Pods with the same nodes, requests and priority have the same rivals, and share one set of them.
         groups: dict[object, tuple[set[str], set[str]]] = {}
@@ -154,7 +159,8 @@ class Capacity:
                         rivals += arrivals[node]
 
                 # A pod with a higher priority gets the room in any order.
-                equals = {rival.workload for rival in rivals if rival.priority <= replica.priority}
+                at_risk = (rival for rival in rivals if rival not in with_room)
+                equals = {rival.workload for rival in at_risk if rival.priority <= replica.priority}
                 groups[key] = {rival.workload for rival in rivals}, equals
 
             everyone, equals = groups[key]
@@ -162,6 +168,41 @@ class Capacity:
                 equals.add(replica.workload)
                 competitors[replica.workload] = equals
         return competitors
+
+    def _with_room_in_any_order(
+        self, arrivals: dict[str, list[Replica]], free: dict[str, MilliAmounts]
+    ) -> set[Replica]:
+        """Returns the placed pods that would find room even as the last, such as those that request nothing."""
+        placed = list(chain.from_iterable(arrivals.values()))
+        requests = {}
+        demand = MilliAmounts()
+        for replica in (*placed, *self._state.pending):
+            # A LimitRange can give the new pod requests that the old one lacks.
+            new_pod = replace(replica, pod=self._state.admission.manifest(replica))
+            requests[replica] = _requests(new_pod)
+            demand.update(requests[replica])
+
+        @cache
+        def has_room(nodes: frozenset[str], amounts: tuple[tuple[str, int], ...]) -> bool:
+            usable = nodes & free.keys()
+            filled = 0
+            for resource, amount in amounts:
+                spare = [free[node][resource] - amount for node in usable]
+                filled += _nodes_filled(spare, demand[resource] - amount)
+            return filled < len(usable)
+
+        lacks_attachments = any(
+            unschedulable.ATTACHMENTS in cause.resources for cause in self._pending.values()
+        )
+        with_room = set()
+        for replica in placed:
+            if _depends_on_other_pods(replica) or (replica.claims and lacks_attachments):
+                continue
+
+            nodes = self._source.matching(*self._source.constraints(replica))
+            if has_room(nodes, tuple(requests[replica].items())):
+                with_room.add(replica)
+        return with_room
 
     def _arrivals(self) -> tuple[dict[str, list[Replica]], dict[str, MilliAmounts]]:
         """Returns the new pods of each node that got some, and the room that the node has without them."""
@@ -337,6 +378,25 @@ def _requests(replica: Replica) -> MilliAmounts:
     return Counter(
         {"pods": 1000} | {name: int(amount * 1000) for name, amount in requests.items() if amount}
     )
+
+
+def _nodes_filled(spare: list[int], demand: int) -> int:
+    """Returns on how many nodes, at most, a total ``demand`` can take more than the ``spare`` amount."""
+    needed = sorted(max(0, amount + 1) for amount in spare)
+    return sum(total <= demand for total in accumulate(needed))
+
+
+def _depends_on_other_pods(replica: Replica) -> bool:
+    """Whether other pods can keep a pod from a node that has room for it."""
+    spec = replica.pod["spec"]
+    for container in all_containers(spec):
+        if any(port.get("hostPort") for port in container.get("ports") or ()):
+            return True
+
+    constraints = spec.get("topologySpreadConstraints") or ()
+    if any(item.get("whenUnsatisfiable") == "DoNotSchedule" for item in constraints):
+        return True
+    return any(required_affinity(spec, rule) for rule in ("podAffinity", "podAntiAffinity"))
 
 
 def _fits(requests: MilliAmounts, free: MilliAmounts) -> bool:

@@ -8,6 +8,7 @@ from collections.abc import Set as AbstractSet
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.workloads.cluster_nodes import node_roles
 
 if TYPE_CHECKING:
@@ -67,6 +68,23 @@ class ControlPlane:
             if remaining < needed and nodes & lost:
                 return f"{remaining} of {len(nodes)} {component} members remain"
         return ""
+
+    def remedy(self) -> str:
+        """Returns the next step for a control plane that a loss takes down."""
+        unready: set[str] = set()
+        for nodes, ready in self._members.values():
+            unready |= nodes - ready
+        if unready:
+            return f"repair the control plane on {listed(sorted(unready))}, where it is not ready"
+
+        for component, (nodes, _) in self._members.items():
+            needed = 3 if component == "etcd" else 2
+            if 0 < len(nodes) < needed:
+                return f"add control plane nodes until three run {component}"
+        return (
+            "spread the control plane nodes evenly over three zones: back up etcd, and add each new node before "
+            "you remove an old one"
+        )
 
     def uncertainty(self, lost: AbstractSet[str]) -> str:
         """Why it may be down without these nodes; empty if its members are known, or if it loses no node."""

@@ -263,7 +263,8 @@ class Drain:
             text = f"an evicted pod is not replaced, because {missing.text}"
             may_surge = other in state.pending and self._scenario.action == "upgrade"
             unless = "a node is added first" if may_surge else ""
-            return blocker(Cause("replacement-not-ready", text), unless, workload=other.workload)
+            cause = Cause("replacement-not-ready", text, root=missing.root)
+            return blocker(cause, unless, workload=other.workload)
 
         status = current["status"]
         counts = f"it requires {status['desiredHealthy']} healthy pods and has {status['currentHealthy']}"

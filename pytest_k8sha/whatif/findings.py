@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from pytest_k8sha.core.finding import Subject, ref_of
+from pytest_k8sha.core.finding import RootCause, Subject, ref_of
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.whatif import verdicts
 from pytest_k8sha.whatif.outcomes import (
@@ -75,6 +75,8 @@ class _Problem(NamedTuple):
     field: str = ""
     remedy: str = ""
     variant: str = ""
+    title: str = ""
+    caused_by: RootCause | None = None
 
 
 def report(
@@ -155,6 +157,8 @@ def _report_worst(judge: Judge, problems: list[_Problem]) -> None:
         related=worst.related,
         field=worst.field,
         variant=worst.variant,
+        title=worst.title,
+        caused_by=worst.caused_by,
     )
 
 
@@ -202,7 +206,9 @@ def _problems(outcome: ScenarioOutcome, is_selected: Callable[[str], bool]) -> I
     setting = verdicts.setting(outcome.scenario)
     if outcome.control_plane:
         sentence = f"{setting}, the control plane is down: {outcome.control_plane}"
-        yield _Problem(_CONTROL_PLANE, Verdict.FAILED, "control-plane", sentence, -2)
+        title = f"{{object}} will lose the control plane with {outcome.scenario.name}: {outcome.control_plane}"
+        problem = _Problem(_CONTROL_PLANE, Verdict.FAILED, "control-plane", sentence, -2)
+        yield problem._replace(title=title, remedy=outcome.control_plane_remedy)
 
     if outcome.control_plane_uncertainty:
         sentence = f"{setting}, the control plane may be down: {outcome.control_plane_uncertainty}"
@@ -213,7 +219,8 @@ def _problems(outcome: ScenarioOutcome, is_selected: Callable[[str], bool]) -> I
             verdict = Verdict.INCONCLUSIVE if blocker.condition else Verdict.FAILED
             sentence = verdicts.describe_blocker(outcome.scenario, blocker)
             details = blocker.related, blocker.field, blocker.cause.remedy
-            yield _Problem(blocker.subject, verdict, blocker.cause.code, sentence, -1, *details)
+            problem = _Problem(blocker.subject, verdict, blocker.cause.code, sentence, -1, *details)
+            yield problem._replace(caused_by=blocker.cause.root)
 
     effects = [effect for effect in outcome.effects.values() if is_selected(effect.workload)]
     for effect in effects:
@@ -242,7 +249,7 @@ def _workload_problem(
         return problem._replace(remedy=remedy, variant="uneven-volumes")
 
     if effect.cause and effect.cause.code == code:
-        return problem._replace(remedy=effect.cause.remedy)
+        return problem._replace(remedy=effect.cause.remedy, caused_by=effect.cause.root)
     return problem
 
 

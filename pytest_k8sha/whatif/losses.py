@@ -49,7 +49,11 @@ def lose(state: Rescheduling, scenario: Scenario) -> ScenarioOutcome:
             effect.conditions.append("etcd keeps its quorum")
 
     return ScenarioOutcome(
-        scenario, effects, control_plane=outage, control_plane_uncertainty=uncertainty
+        scenario,
+        effects,
+        control_plane=outage,
+        control_plane_uncertainty=uncertainty,
+        control_plane_remedy=control_plane.remedy() if outage else "",
     )
 
 

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Literal
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.finding import RootCause
     from pytest_k8sha.core.model import ObjectRef
 
 CAPACITY = "insufficient-capacity"
@@ -45,6 +46,8 @@ class Cause:
     """With `CAPACITY`, the resources that the nodes lack."""
     remedy: str = ""
     """Replaces the remedy of its code."""
+    root: RootCause | None = None
+    """The other object that causes it, such as a deleted PriorityClass."""
 
 
 @dataclass
@@ -127,3 +130,4 @@ class ScenarioOutcome:
     """For each workload that the scheduler could have preempted instead: its ready pods at worst, and before."""
     control_plane_uncertainty: str = ""
     """Why it is unknown whether the control plane stays up. The effects assume that it does."""
+    control_plane_remedy: str = ""

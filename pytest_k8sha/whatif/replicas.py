@@ -90,6 +90,11 @@ class Replica:
         """Whether its owner is a custom resource. The API groups of the built-in workloads have no dot."""
         return "." in group_of(owner_of(self.pod))
 
+    @property
+    def is_auxiliary(self) -> bool:
+        """Whether only its operator needs it. It moves and takes up room, but its loss is not reported."""
+        return self.has_operator and operators.has_auxiliary_pods(owner_of(self.pod))
+
     @cached_property
     def belongs_to_node(self) -> bool:
         """Whether it never moves to another existing node, and a rehearsed drain leaves it in place."""
@@ -191,6 +196,12 @@ class Source:
                 return True
         return False
 
+    @cached_property
+    def only_zone(self) -> str:
+        """The zone of all nodes; empty if there are several, or if that of a node is unknown."""
+        zones = set(map(self.zone_of, self.nodes))
+        return zones.pop() if len(zones) == 1 else ""
+
     def zone_of(self, node: str) -> str:
         return labels_of(self.nodes.get(node, {})).get(ZONE, "")
 
@@ -271,6 +282,8 @@ def _replicas(inventory: Inventory) -> list[Replica]:
     for replica in replicas.values():
         if replica.returns_to_node:
             replica.template = {"nodeName": replica.node}
-        if replica.belongs_to_node or replica.returns_to_node or replica.priority < 0:
+
+        is_dispensable = replica.priority < 0 or replica.is_auxiliary
+        if replica.belongs_to_node or replica.returns_to_node or is_dispensable:
             replica.workload = ""
     return list(replicas.values())

@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.local.commands import CONTROLLER_MANAGER
-from pytest_k8sha.whatif import bare_copy, capacity, losses, preemption
+from pytest_k8sha.whatif import bare_copy, capacity, losses, preemption, unread_resources
 from pytest_k8sha.whatif.admission import Admission
 from pytest_k8sha.whatif.drains import Drain
 from pytest_k8sha.whatif.replicas import Source
@@ -64,6 +64,9 @@ class Sweep:
 
     def run(self, scenario: Scenario) -> ScenarioOutcome:
         """Returns the outcome of a scenario. Reuses that of an equivalent one, if one has run."""
+        if scenario.action != "lose":
+            unread_resources.require_for_drains(self.source)
+
         key = self._equivalence(scenario)
         if key not in self._outcomes:
             try:

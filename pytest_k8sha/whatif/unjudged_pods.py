@@ -52,6 +52,8 @@ def _interruption(source: Source, replica: Replica) -> tuple[str, str]:
     """Returns the cause code, empty if the loss is harmless, and what happens to a pod that is no replica."""
     if not replica.controller:
         return "no-controller", "no controller creates the pod again if it is evicted or lost"
+    if replica.is_auxiliary:
+        return "", "its operator creates the pod again, and no running workload needs it"
 
     job = source.find("jobs.batch", owner_of(replica.pod)["name"], replica.namespace)
     if replica.controller != "Job" or not job:

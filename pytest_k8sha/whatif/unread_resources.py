@@ -14,20 +14,28 @@ from pytest_k8sha.clusters.providers.twin.snapshot import remedy_for
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.rules.workloads.pod_specs.pod_references import RECREATED, references
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Mapping
 
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
     from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.whatif.replicas import Source
 
 WORKLOADS = ("deployments.apps", "replicasets.apps", "statefulsets.apps", "daemonsets.apps")
+BUDGETS = "poddisruptionbudgets.policy"
+VOLUMES = ("persistentvolumes", "persistentvolumeclaims")
+_STORAGE = (*VOLUMES, "storageclasses.storage.k8s.io", "csinodes.storage.k8s.io")
+_WEBHOOKS = (
+    "mutatingwebhookconfigurations.admissionregistration.k8s.io",
+    "validatingwebhookconfigurations.admissionregistration.k8s.io",
+)
 ADMISSION = (
     "namespaces",
     "limitranges",
     "resourcequotas",
-    "mutatingwebhookconfigurations.admissionregistration.k8s.io",
-    "validatingwebhookconfigurations.admissionregistration.k8s.io",
+    *_WEBHOOKS,
     POLICIES,
     BINDINGS,
 )
@@ -38,12 +46,16 @@ NEW_PODS = (
     *ADMISSION_PLUGINS,
     "configmaps",
     "services",  # they lead to the pods of webhooks
-    "persistentvolumeclaims",
-    "persistentvolumes",
-    "storageclasses.storage.k8s.io",
-    "csinodes.storage.k8s.io",
+    *_STORAGE,
 )
 """The resources that decide whether a new pod is admitted, is scheduled and can start."""
+_REFERRED_TO_AS = {
+    "configmaps": "ConfigMap",
+    "runtimeclasses.node.k8s.io": "RuntimeClass",
+    "serviceaccounts": "ServiceAccount",
+    **dict.fromkeys(_STORAGE, "PersistentVolumeClaim"),
+}
+"""The resources that matter only to a pod that refers to an object of this kind."""
 
 
 def require(snapshot: ClusterSnapshot, resources: Iterable[str]) -> None:
@@ -55,18 +67,47 @@ def require(snapshot: ClusterSnapshot, resources: Iterable[str]) -> None:
         raise Inconclusive(problem, remedy=remedy_for(reason))
 
 
-def withhold_passes(judge: Judge, snapshot: ClusterSnapshot, resources: Iterable[str]) -> None:
-    """If the snapshot lacks one of the resources, skips the subjects that have passed, and adds an inconclusive
-    finding for that resource. Failures remain."""
-    missing = sorted(snapshot.unread.keys() & set(resources))
-    if not missing:
-        return
+def require_for_drains(source: Source) -> None:
+    """Raises `Inconclusive` without budgets or volumes: one pod that cannot leave its node stops a whole drain."""
+    has_claims = any(replica.claims for replica in source.replicas)
+    require(source.snapshot, [BUDGETS, *VOLUMES] if has_claims else [BUDGETS])
 
-    skip_reason = f"the result depends on {', '.join(missing)}, which could not be read"
+
+def dependent_workloads(source: Source) -> dict[str, set[str]]:
+    """Returns, for the resources that only some replacements need, the workloads that need them."""
+    dependents: dict[str, set[str]] = {resource: set() for resource in _REFERRED_TO_AS}
+    for resource in dependents.keys() & source.snapshot.unread.keys():
+        for replica in source.by_revision.values():
+            required = references(replica.pod["spec"])
+            kinds = {kind for kind, name, _ in required if (kind, name) not in RECREATED}
+            if replica.workload and _REFERRED_TO_AS[resource] in kinds:
+                dependents[resource].add(replica.workload)
+
+    # The pods of a DaemonSet name it as their owner, and never move.
+    dependents["daemonsets.apps"] = set()
+    if not any(source.snapshot[resource] for resource in _WEBHOOKS):
+        dependents["services"] = set()
+    return dependents
+
+
+def withhold_passes(
+    judge: Judge,
+    snapshot: ClusterSnapshot,
+    resources: Iterable[str],
+    dependents: Mapping[str, set[str]] | None = None,
+) -> None:
+    """If the snapshot lacks one of the resources, skips the subjects that have passed, and adds an inconclusive
+    finding for that resource. Failures remain. A resource in ``dependents`` affects only its subjects there."""
+    dependents = dependents or {}
+    unread = sorted(snapshot.unread.keys() & set(resources))
+    missing = [name for name in unread if name not in dependents or dependents[name]]
+
     for index, finding in enumerate(judge.findings):
-        if finding.is_passed:
-            skipped = Finding.skipped(finding.subject, skip_reason, about=finding.object)
-            judge.findings[index] = skipped
+        subject = finding.subject
+        needed = [name for name in missing if name not in dependents or subject in dependents[name]]
+        if finding.is_passed and needed:
+            reason = f"the result depends on {', '.join(needed)}, which could not be read"
+            judge.findings[index] = Finding.skipped(subject, reason, about=finding.object)
 
     for resource in missing:
         reason = snapshot.unread[resource]

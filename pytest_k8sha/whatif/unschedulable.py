@@ -26,7 +26,8 @@ _RULES = {
     "free ports": Cause("host-port", "its host port is in use on the other nodes"),
 }
 """By a part of the scheduler's message, from the last filter plugin to the first."""
-_SHORTAGES = {"Too many pods": "pod slots", "max volume count": "volume attachments"}
+ATTACHMENTS = "volume attachments"
+_SHORTAGES = {"Too many pods": "pod slots", "max volume count": ATTACHMENTS}
 
 
 def explain(source: Source, replica: Replica, message: str, unavailable: AbstractSet[str]) -> Cause:

@@ -77,6 +77,8 @@ class WorkloadOperator:
     """Its custom resources with a pod template, to which the workload checks apply."""
     autoscaler_generator: AutoscalerGenerator | None = None
     scaler: WorkloadScaler | None = None
+    auxiliary_pods: tuple[tuple[str, str], ...] = ()
+    """The resources whose pods the operator creates again, and no running workload needs. Their loss is not judged."""
 
 
 WORKLOAD_OPERATORS: ExtensionPoint[WorkloadOperator] = ExtensionPoint(
@@ -125,6 +127,11 @@ def is_temporary_label(key: str) -> bool:
 def is_node_agent(owner: Mapping[str, Any]) -> bool:
     """Whether the pods of this owner serve one node, and never move to another."""
     return any(kind_of(owner) in operator.node_agents for operator in WORKLOAD_OPERATORS)
+
+
+def has_auxiliary_pods(owner: Mapping[str, Any]) -> bool:
+    """Whether this owner is one of `WorkloadOperator.auxiliary_pods`."""
+    return any(kind_of(owner) in operator.auxiliary_pods for operator in WORKLOAD_OPERATORS)
 
 
 def drain_handling(owner: Mapping[str, Any]) -> str:

@@ -12,6 +12,7 @@ from pytest_k8sha.core.kubernetes.storage import claim_template_names, stateful_
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.model import Inventory, Workload, require
 from pytest_k8sha.rules.workloads.results import code_of
+from pytest_k8sha.rules.workloads.root_causes import dead_node_of_workload
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -65,6 +66,7 @@ def health(inventory: Inventory, claims: Iterable[Mapping[str, Any]]) -> Iterato
         problems = [*_pod_problems(inventory, workload), *_claim_problems(workload, phases)]
         codes = [code for code, _ in problems]
         texts = [text for _, text in problems]
+        only_unready = codes == ["pods-not-ready"]
         yield Finding.that(
             not problems,
             workload,
@@ -72,6 +74,7 @@ def health(inventory: Inventory, claims: Iterable[Mapping[str, Any]]) -> Iterato
             rule=f"all pods are ready, no container was restarted more than {RESTARTS} times, and every claim is bound",
             remedy="read the events of the pod or claim that is named, and the log of the container's last run",
             code=code_of("unhealthy", codes),
+            caused_by=dead_node_of_workload(inventory, workload) if only_unready else None,
         )
 
 

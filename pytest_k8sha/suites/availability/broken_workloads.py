@@ -21,6 +21,7 @@ from pytest_k8sha.core.kubernetes.pod_status import (
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import unmanaged_pods
+from pytest_k8sha.rules.workloads.health.pods import restart_remedy
 from pytest_k8sha.rules.workloads.inventory import YOUNG, recovered, without
 from pytest_k8sha.rules.workloads.model import age, require
 from pytest_k8sha.suites.availability import control_sets
@@ -139,7 +140,7 @@ def _crash_loop_failure(pod: Object) -> Failure | None:
         restarts = container.get("restartCount", 0)
         if down and last and last.get("reason") != "Unknown" and restarts >= CRASH_LOOP_RESTARTS:
             message = f"exited with exit code {last.get('exitCode')} ({last.get('reason')})"
-            remedy = "fix the error in the container's log, or its command or memory limit"
+            remedy = restart_remedy(pod, container, last)
             subject = f"pod {name}, container {container['name']}"
             return Failure(
                 subject, "CrashLoopBackOff", message, remedy, pod=name, container=container["name"]

@@ -23,6 +23,7 @@ SYSTEM = System(
                 )
             ],
         ),
+        Lazy("WorkloadOperator", ".workload_operators:WORKLOAD_OPERATORS"),
         Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),
     ],
 )

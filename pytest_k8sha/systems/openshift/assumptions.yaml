@@ -23,6 +23,10 @@ assumed:
     is: "app: guard"
     at: https://github.com/openshift/library-go/blob/HEAD/pkg/operator/staticpod/controller/guard/manifests/guard-pod.yaml
     says: the label of the pods without an owner that operators create on each schedulable control plane node
+  catalog_pods:
+    is: CatalogSource
+    at: https://github.com/operator-framework/operator-lifecycle-manager/blob/HEAD/pkg/controller/registry/reconciler/grpc.go
+    says: the owner of the pod that serves a catalog, and is created again when it is deleted; rehearsals do not judge its loss
   everybody:
     is: [basic-user, "system:oauth-token-deleter", "system:webhook"]
     at: https://github.com/openshift/openshift-apiserver/blob/HEAD/pkg/bootstrappolicy/policy.go

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes import pod_quotas
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.whatif.future_pods.prediction import FuturePod, Occasion
 from pytest_k8sha.whatif.outcomes import Cause
 
@@ -16,6 +17,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.whatif.admission import Admission, Replacement
     from pytest_k8sha.whatif.placement import Placement
     from pytest_k8sha.whatif.replicas import Replica, Source
+
+_MAX_PARALLEL = 100
 
 
 @dataclass
@@ -28,6 +31,8 @@ class Start:
     unschedulable: str = ""
     """The scheduler's message, if it found no node."""
     victims: list[Replica] = field(default_factory=list)
+    count: int = 1
+    """The number of such pods that were started at once."""
 
 
 def start(pods: Sequence[FuturePod], placement: Placement, admission: Admission) -> list[Start]:
@@ -40,10 +45,33 @@ def start(pods: Sequence[FuturePod], placement: Placement, admission: Admission)
     starts = [_admit(pod, admission, by_namespace.get(pod.next.namespace, [])) for pod in pods]
 
     admitted = [s for s in starts if not s.rejection and s.pod.occasion is not Occasion.NEW_NODE]
-    for result in _left_over_together(admitted, placement):
-        placement.delete(job_pods)
-        _schedule_alone(result, placement)
+    left_over = {result.pod for result in _left_over_together(admitted, placement)}
+    for result in admitted:
+        count = _parallel_pods(result, admission, by_namespace.get(result.pod.next.namespace, []))
+        if result.pod in left_over or count > 1:
+            placement.delete(job_pods)
+            _schedule_alone(result, placement, count)
     return starts
+
+
+def _parallel_pods(result: Start, admission: Admission, job_pods: list[Replica]) -> int:
+    """Returns how many pods to start. Those of a parallel Job can wait for each other, so they matter only if they
+    can preempt workloads."""
+    manifest = result.admission.manifest
+    if (manifest["spec"].get("priority") or 0) <= 0:
+        return 1
+
+    job = value_at(result.pod.next.workload.obj, "spec.jobTemplate.spec") or {}
+    wanted = min(job.get("parallelism", 1), job.get("completions", _MAX_PARALLEL), _MAX_PARALLEL)
+
+    quotas = admission.quotas[result.pod.next.namespace]
+    removed = [replica.pod for replica in job_pods]
+    count = 1
+    while count < wanted and not pod_quotas.rejection(
+        quotas, manifest, removed, [manifest] * count
+    ):
+        count += 1
+    return count
 
 
 def _admit(pod: FuturePod, admission: Admission, job_pods: list[Replica]) -> Start:
@@ -80,14 +108,16 @@ def with_preemption_policy(source: Source, manifest: Object) -> Object:
     return manifest | {"spec": manifest["spec"] | {"preemptionPolicy": policy}}
 
 
-def _schedule_alone(result: Start, placement: Placement) -> None:
-    replica = result.pod.replica
+def _schedule_alone(result: Start, placement: Placement, count: int) -> None:
+    replicas = [replace(result.pod.replica) for _ in range(count)]
     manifest = with_preemption_policy(placement.source, result.admission.manifest)
 
-    messages = placement.schedule({replica: manifest})
-    result.unschedulable = messages.get(replica, "")
+    messages = placement.schedule(dict.fromkeys(replicas, manifest))
+    if len(messages) == count:
+        result.unschedulable = messages[replicas[0]]
+    result.count = count
     result.victims = placement.preempted()
 
-    placement.discard([replica])
+    placement.discard(replicas)
     if result.victims:
         placement.reset()

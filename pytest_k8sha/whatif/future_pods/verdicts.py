@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.finding import Finding, RootCause
 from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.kubernetes.versions import server_minor
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.workloads.cluster_nodes.new_nodes import NewNodes
 from pytest_k8sha.rules.workloads.restarts import pod_security
@@ -60,7 +62,7 @@ class Verdicts:
         # Placeholders with a negative priority exist to be preempted.
         victims = sorted({victim.owner for victim in start.victims if victim.priority >= 0})
         if victims:
-            return _preempts(pod, occasion, victims)
+            return _preempts(start, victims, self._default_class(start))
 
         conditions = start.admission.conditions
         if conditions:
@@ -68,6 +70,23 @@ class Verdicts:
         if occasion is Occasion.NEW_NODE:
             return pod.passed(f"{occasion} is admitted")
         return pod.passed(f"{occasion} is admitted and scheduled")
+
+    def _default_class(self, start: Start) -> RootCause | None:
+        """Returns the cause if a pod outranks others only because it gets the default PriorityClass."""
+        name = start.admission.manifest["spec"].get("priorityClassName", "")
+        priority_class = self._source.find("priorityclasses.scheduling.k8s.io", name)
+        if start.pod.replica.template.get("priorityClassName") or not priority_class.get(
+            "globalDefault"
+        ):
+            return None
+
+        return RootCause(
+            "default-priority-high",
+            f"PriorityClass {name} is the default, so Jobs get priority {priority_class['value']} "
+            "and will preempt running workloads",
+            f"name the class in the workloads that need it, and then set globalDefault: false in PriorityClass {name}",
+            ObjectRef.of(priority_class),
+        )
 
     def _rejected(self, start: Start, cause: Cause) -> Finding:
         pod = start.pod.next
@@ -139,11 +158,15 @@ def _failed(start: Start, code: str, cause: Cause, observation: str) -> Finding:
         code = "cannot-scale-up"
 
     remedy = _REMEDIES.get(cause.code, "remove the obstacle that the scheduler names")
-    return pod.failed(code, observation + later_runs(pod.workload), remedy)
+    finding = pod.failed(code, observation + later_runs(pod.workload), remedy)
+    return replace(finding, caused_by=cause.root)
 
 
-def _preempts(pod: NextPod, occasion: Occasion, victims: list[str]) -> Finding:
-    observation = f"{occasion} fits only by preempting pods, such as those of {listed(victims)}"
+def _preempts(start: Start, victims: list[str], cause: RootCause | None) -> Finding:
+    pod = start.pod.next
+    occasion = start.pod.occasion
+    fits = f"the {start.count} pods of its next run fit" if start.count > 1 else f"{occasion} fits"
+    observation = f"{fits} only by preempting pods, such as those of {listed(victims)}"
     # That a service under load displaces less important ones is the purpose of its priority.
     if occasion is not Occasion.SCHEDULE:
         return pod.passed(observation)
@@ -152,4 +175,6 @@ def _preempts(pod: NextPod, occasion: Occasion, victims: list[str]) -> Finding:
         "add a node that has room for it, or lower requests that exceed the real usage; then, if a run may wait, "
         "give it a PriorityClass with preemptionPolicy: Never"
     )
-    return Finding.failed(pod.workload, observation, remedy=remedy, code="preempts-workloads")
+    return Finding.failed(
+        pod.workload, observation, remedy=remedy, code="preempts-workloads", caused_by=cause
+    )

@@ -590,12 +590,12 @@ def test_the_copy_has_no_pod_templates(sweep):
     ) == (3, None)
 
 
-def test_unread_volumes_are_no_pass(journal):
+def test_a_drain_with_unread_volumes_is_no_pass(journal):
     snapshot = ClusterSnapshot(
         "source", "v1.34.3", "", SNAPSHOT.objects, {"persistentvolumes": "forbidden"}
     )
     with pytest.raises(Inconclusive, match="persistentvolumes"):
-        rehearse(snapshot, [Scenario("lose", "node zonal-0", ("zonal-0",))], journal)
+        rehearse(snapshot, [Scenario("drain", "node zonal-0", ("zonal-0",))], journal)
 
 
 def test_a_replacement_is_conditional_if_an_unknown_etcd_may_have_lost_its_quorum(journal):

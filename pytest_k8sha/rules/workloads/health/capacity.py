@@ -55,6 +55,7 @@ def of_nodes(state: ClusterState) -> Iterator[Symptom]:
                 grace=grace,
                 remedy=remedy,
                 symptom_of=_SHORTAGES.get(item["type"], ""),
+                may_be_overload=item["type"] == "MemoryPressure",
             )
 
 

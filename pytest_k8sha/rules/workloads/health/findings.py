@@ -18,6 +18,7 @@ from pytest_k8sha.rules.workloads.health import (
     conditions,
     deletions,
     events,
+    node_causes,
     pods,
     runs,
 )
@@ -76,12 +77,15 @@ def _findings(state: ClusterState, symptoms: list[Symptom]) -> Iterator[Finding]
     owned = grouped((ObjectRef.of(owner), s.obj) for s in lasting for owner in state.owners(s.obj))
 
     by_identity = grouped(((state.subject_of(s.obj), s.code), s) for s in lasting)
+    root_causes = node_causes.find(state, by_identity)
     for (subject, code), similar in sorted(by_identity.items()):
         # The most certain symptom speaks for the others.
         symptom = min(similar, key=lambda s: (s.grace, name_of(s.obj)))
         if code == conditions.CODE:
             symptom = replace(symptom, causes=[*symptom.causes, *owned.get(subject, ())])
-        yield _failure(state, subject, _with_blocked_schedule(state, symptom))
+
+        finding = _failure(state, subject, _with_blocked_schedule(state, symptom))
+        yield replace(finding, caused_by=root_causes.get((subject, code), finding.caused_by))
 
     # A skipped subject keeps its earlier findings, so a failure that pauses or starts again is not news.
     undecided = {state.subject_of(symptom.obj) for symptom in selected}

@@ -9,7 +9,9 @@ from pytest_k8sha.clusters.verbs import failures
 from pytest_k8sha.core.commands import command
 from pytest_k8sha.core.durations import DAY, WEEK
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes import pod_resources
 from pytest_k8sha.core.kubernetes.conditions import condition, conditions_of, is_ready
+from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import group_of, is_being_deleted, name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_status import (
@@ -18,7 +20,7 @@ from pytest_k8sha.core.kubernetes.pod_status import (
     is_terminated,
 )
 from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
-from pytest_k8sha.rules.workloads.health import conditions
+from pytest_k8sha.rules.workloads.health import conditions, probe_kills
 from pytest_k8sha.rules.workloads.health.scheduling import Scheduling
 from pytest_k8sha.rules.workloads.health.state import (
     IN_PROGRESS,
@@ -27,6 +29,7 @@ from pytest_k8sha.rules.workloads.health.state import (
     namespace_of,
 )
 from pytest_k8sha.rules.workloads.health.symptom import NEVER, Symptom, identifier, quote
+from pytest_k8sha.rules.workloads.inventory import YOUNG
 from pytest_k8sha.rules.workloads.unmanaged_pods import runs_to_completion
 
 if TYPE_CHECKING:
@@ -35,6 +38,8 @@ if TYPE_CHECKING:
 CRASHES = 3
 KILLS = 2
 """The number of evictions, or of restarts that end with a lack of memory, that is no longer an accident."""
+_START_TIME = 60
+"""A container that exits by itself within this many seconds has failed to start."""
 
 # The reasons with which a kubelet evicts or rejects a pod. Those of a node's shutdown are not among them.
 _EVICTED = (
@@ -123,10 +128,11 @@ def _of_restarts(state: ClusterState, pod: Object, container: Object) -> Iterato
     )
     is_looping = failures.in_crash_loop(container)
     lacks_memory = last.get("reason") == "OOMKilled"
+    probe = _probe_that_stops(state, pod, container, last)
 
     # Workers exit by themselves to be restarted. The reason Unknown means that the node was restarted.
     is_orderly = last.get("exitCode") == 0 or last.get("reason") == "Unknown"
-    if is_orderly and not (is_looping or lacks_memory):
+    if is_orderly and not (is_looping or lacks_memory or probe):
         return
 
     ended = seconds_or_zero(last.get("finishedAt")) or created(pod)
@@ -137,7 +143,7 @@ def _of_restarts(state: ClusterState, pod: Object, container: Object) -> Iterato
     lifetime = state.age(pod, created(pod))
     if lacks_memory:
         is_frequent = restarts >= max(KILLS, lifetime / WEEK)
-    elif is_looping:
+    elif is_looping or probe:
         is_frequent = restarts >= CRASHES
     else:
         # Many programs crash until what they depend on has started.
@@ -150,33 +156,80 @@ def _of_restarts(state: ClusterState, pod: Object, container: Object) -> Iterato
     if last:
         text += f", last after {identifier(last.get('reason'))} (exit code {last.get('exitCode')})"
 
-    if lacks_memory:
-        remedy = f"raise the memory request and limit of container {container['name']}, or reduce what it uses"
-    else:
-        logs = command(
-            "kubectl -n {} logs {} -c {} --previous",
-            namespace_of(pod),
-            name_of(pod),
-            container["name"],
-        )
-        remedy = f"correct the error that `{logs}` shows, or the probe that kills the container"
-
     # The restarts themselves show that it has lasted.
     grace = 0.0 if is_frequent and state.age(pod, ended) < DAY else NEVER
     cause = "memory-near-limit" if lacks_memory else ""
     yield Symptom(
-        pod, "keeps-restarting", text, since=ended, grace=grace, remedy=remedy, symptom_of=cause
+        pod,
+        "keeps-restarting",
+        text,
+        since=ended,
+        grace=grace,
+        remedy=restart_remedy(pod, container, last, probe),
+        symptom_of=cause,
+        is_explained=bool(probe),
+        may_be_overload=not probe and _may_lack_node_resources(pod, container, last),
     )
+
+
+def _spec_of(pod: Object, container: Object) -> Object:
+    """Returns the spec of the container that has this status."""
+    return next((c for c in all_containers(pod["spec"]) if c["name"] == container["name"]), {})
+
+
+def _probe_that_stops(state: ClusterState, pod: Object, container: Object, last: Object) -> str:
+    """Returns the probe that stopped a container, unless the current run has lasted much longer."""
+    started = seconds_or_zero(value_at(container, "state.running.startedAt"))
+    if started and state.age(pod, started) > probe_kills.run_time(last) + YOUNG:
+        return ""
+    return probe_kills.failing_probe(pod, _spec_of(pod, container), last)
+
+
+def _may_lack_node_resources(pod: Object, container: Object, last: Object) -> bool:
+    """Whether a container works between its restarts, and has neither crashed at once nor reached its own limit."""
+    if not is_ready(pod):
+        return False
+    if last.get("reason") == "OOMKilled":
+        return not pod_resources.container_limit(pod["spec"], _spec_of(pod, container), "memory")
+
+    was_killed = last.get("exitCode") in {probe_kills.SIGKILL_EXIT, probe_kills.SIGTERM_EXIT}
+    return was_killed or probe_kills.run_time(last) >= _START_TIME
+
+
+def restart_remedy(pod: Object, container: Object, last: Object, probe: str = "") -> str:
+    """Returns the remedy for a container, given its status, its last termination, and the probe that stops it."""
+    name = container["name"]
+    if last.get("reason") == "OOMKilled":
+        return f"raise the memory request and limit of container {name}, or reduce what it uses"
+
+    spec = _spec_of(pod, container)
+    if probe:
+        limit = pod_resources.container_limit(pod["spec"], spec, "cpu")
+        more = (
+            f"more time to start, or more CPU than its limit of {limit}"
+            if limit
+            else "more time to start"
+        )
+        return (
+            f"container {name} ends after {probe_kills.run_time(last):.0f} s, which is when its {probe} gives up: "
+            f"correct the probe, or give the container {more}"
+        )
+
+    logs = command("kubectl -n {} logs {} -c {} --previous", namespace_of(pod), name_of(pod), name)
+    remedy = f"correct the error that `{logs}` shows"
+    if spec.get("livenessProbe") or spec.get("startupProbe"):
+        return f"{remedy}, or the probe that kills the container"
+    return remedy
 
 
 def _of_evictions(state: ClusterState, pods: list[Object]) -> Iterator[Symptom]:
     """Judges the evicted pods of one owner, which stay until the garbage collector removes them."""
-    recent = [pod for pod in pods if state.age(pod, _last_change(pod)) < WEEK]
+    recent = [pod for pod in pods if state.age(pod, last_change(pod)) < WEEK]
     if not recent:
         return
 
-    latest = max(recent, key=_last_change)
-    since = _last_change(latest)
+    latest = max(recent, key=last_change)
+    since = last_change(latest)
     # Nothing replaces a pod without an owner.
     is_serious = len(recent) >= KILLS or not owner_of(latest)
     yield Symptom(
@@ -187,10 +240,24 @@ def _of_evictions(state: ClusterState, pods: list[Object]) -> Iterator[Symptom]:
         grace=0.0 if is_serious and state.age(latest, since) < DAY else NEVER,
         remedy="set the pod's requests and limits to what it really uses, or give the nodes more of that resource",
         causes=_node_of(state, latest),
+        may_be_overload=was_evicted_by_pressure(latest),
     )
 
 
-def _last_change(pod: Object) -> float:
+def was_evicted_by_pressure(pod: Object) -> bool:
+    """Whether the kubelet evicted a pod because the node ran short, and not for the pod's own storage limit."""
+    if value_at(pod, "status.reason") != "Evicted":
+        return False
+    if condition(pod, "DisruptionTarget").get("reason") == "TerminationByKubelet":
+        return True
+
+    # Kubelets before 1.26 do not set that condition.
+    volumes = pod["spec"].get("volumes") or ()
+    has_size_limit = any(value_at(volume, "emptyDir.sizeLimit") for volume in volumes)
+    return not (has_size_limit or pod_resources.limits(pod["spec"]).get("ephemeral-storage"))
+
+
+def last_change(pod: Object) -> float:
     times = [item.get("lastTransitionTime") for item in conditions_of(pod)]
     return max(map(seconds_or_zero, times), default=0.0) or created(pod)
 

@@ -41,6 +41,8 @@ class Symptom:
     """The cause of another check that explains this symptom, but not all with its code."""
     is_explained: bool = False
     """Whether ``text`` names a cause that other objects prove."""
+    may_be_overload: bool = False
+    """Whether an overloaded node could cause it. `node_causes` decides whether one does."""
 
 
 def identifier(value: object) -> str:

@@ -9,13 +9,16 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.finding import Finding, RootCause
 from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.selectors import text
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.rules.catalogue import Cause, check
+from pytest_k8sha.rules.workloads import root_causes
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.disruptions.budgets import (
     bound,
@@ -25,7 +28,9 @@ from pytest_k8sha.rules.workloads.disruptions.budgets import (
 from pytest_k8sha.rules.workloads.fixes import spreading
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.fixes.replicas import fix_domain_loss
+from pytest_k8sha.rules.workloads.health.symptom import describe_command
 from pytest_k8sha.rules.workloads.model import PLACEHOLDER, Inventory, Workload
+from pytest_k8sha.rules.workloads.pod_placement import shared_nodes
 from pytest_k8sha.rules.workloads.pod_placement.confinement import confinement, exceeds_each_zone
 from pytest_k8sha.rules.workloads.pod_placement.replacements import ONE_REPLICA, replaceable
 from pytest_k8sha.rules.workloads.pod_placement.spread_remedies import (
@@ -289,7 +294,13 @@ def check_placement(inventory: Inventory, judge: Judge) -> None:
 @for_any_kind
 def placement(inventory: Inventory) -> Iterator[Finding]:
     """The ready replicas of each workload run on two or more nodes, and in two or more zones."""
-    return _over_places(Topology(inventory), _judge_placement)
+    topology = Topology(inventory)
+    shared = shared_nodes.causes(topology)
+    for finding in _over_places(topology, _judge_placement):
+        if finding.is_failed and finding.code == "replicas-colocated:node":
+            yield replace(finding, caused_by=finding.caused_by or shared.get(finding.name))
+        else:
+            yield finding
 
 
 def _judge_placement(topology: Topology, workload: Workload, key: str) -> Finding:
@@ -324,6 +335,7 @@ def _judge_placement(topology: Topology, workload: Workload, key: str) -> Findin
         cause=cause,
         code=f"{code}:{domain}",
         symptom_of="" if is_spread else _underlying_cause(topology, workload, key),
+        caused_by=None if is_spread else _root_cause(topology, workload, key, counts),
     )
 
 
@@ -413,7 +425,19 @@ def _judge_loss(topology: Topology, workload: Workload, key: str, totals: _Total
         cause=cause,
         code=f"{code}:{domain}",
         symptom_of="" if remaining else _underlying_cause(topology, workload, key),
+        caused_by=None if remaining else _root_cause(topology, workload, key, counts),
     )
+
+
+def _root_cause(
+    topology: Topology, workload: Workload, key: str, counts: Counter[str]
+) -> RootCause | None:
+    """Returns the cause if the nodes explain why the ready replicas are on at most one of them."""
+    if key == ZONE:
+        return None
+    if counts and len(topology.nodes) == 1:
+        return root_causes.SINGLE_NODE
+    return root_causes.dead_node_of_workload(topology.inventory, workload)
 
 
 def _underlying_cause(topology: Topology, workload: Workload, key: str) -> str:
@@ -427,6 +451,9 @@ def _placement_remedy(
     topology: Topology, workload: Workload, key: str, counts: Counter[str], need: int = 1
 ) -> str:
     """Returns the steps that this workload still needs, so that ``need`` replicas survive the loss of a domain."""
+    if not counts:
+        return _start_remedy(topology.inventory, workload)
+
     replicas = workload.replicas
     steps = []
     if counts.total() < replicas:
@@ -446,6 +473,14 @@ def _placement_remedy(
     is_uneven = max(counts.values(), default=0) > even_share
     steps.append(spread_remedy(topology, workload, key, restart=is_uneven))
     return "; then ".join(step for step in steps if step)
+
+
+def _start_remedy(inventory: Inventory, workload: Workload) -> str:
+    """Returns the remedy for a workload without a ready replica, for which the spread does not matter yet."""
+    pods = (pod for pod in inventory.pods_of(workload) if not is_terminated(pod))
+    pod = next(pods, None)
+    described_object = {"kind": "Pod", **pod} if pod else workload.obj
+    return f"correct the error that {describe_command(described_object)} shows"
 
 
 def _inconclusive(workload: Workload, subject: str, counts: Counter[str], key: str) -> Finding:

@@ -9,6 +9,8 @@ from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.storage import claim_of
 
 CLUSTER_SCOPED = frozenset({"PriorityClass", "RuntimeClass", "CSIDriver"})
+# Controllers create these again in every namespace.
+RECREATED = {("ServiceAccount", "default"), ("ConfigMap", "kube-root-ca.crt")}
 
 _VOLUMES_WITH_SECRET = ("cephfs", "cinder", "flexVolume", "iscsi", "rbd", "scaleIO", "storageos")
 

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
-from pytest_k8sha.rules.workloads.pod_specs.pod_references import Reference, references
+from pytest_k8sha.rules.workloads.pod_specs.pod_references import RECREATED, Reference, references
+from pytest_k8sha.rules.workloads.root_causes import missing_object
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
@@ -18,8 +20,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod
 
 _CLAIM = "PersistentVolumeClaim"
-# Controllers create these again in every namespace.
-_RECREATED = {("ServiceAccount", "default"), ("ConfigMap", "kube-root-ca.crt")}
 _VOLUME_SECRETS = ("controllerPublishSecretRef", "nodeStageSecretRef", "nodePublishSecretRef")
 
 
@@ -101,7 +101,7 @@ def _references(pod: NextPod) -> list[Reference]:
     for replica in pod.distinct_pods:
         required += [Reference(_CLAIM, name) for name in pod.claims_of(replica)]
 
-    return [r for r in dict.fromkeys(required) if (r.kind, r.name) not in _RECREATED]
+    return [r for r in dict.fromkeys(required) if (r.kind, r.name) not in RECREATED]
 
 
 def _references_of_spec(spec: Object, claim_templates: list[str]) -> list[Reference]:
@@ -151,17 +151,21 @@ def _problems(
 
         if obj is None:
             observation = f"{label} does not exist, so a new pod cannot start"
-            yield pod.failed(
+            finding = pod.failed(
                 f"missing-object:{kind}/{name}",
                 observation,
                 f"restore {label} before a pod restarts",
             )
+            cause = missing_object(Reference(kind, name), namespace, pod.pods)
+            yield replace(finding, caused_by=cause)
         elif missing := sorted({key for key in keys if Reference(kind, name, key).problem(obj)}):
             code = f"missing-key:{kind}/{name}:{','.join(missing)}"
             observation = f"{label} has no key {', '.join(missing)}, so a new pod cannot start"
-            yield pod.failed(
+            finding = pod.failed(
                 code, observation, f"restore the key in {label}", "refer to a key that exists"
             )
+            cause = missing_object(Reference(kind, name, ", ".join(missing)), namespace, pod.pods)
+            yield replace(finding, caused_by=cause)
         elif kind == _CLAIM and is_being_deleted(obj):
             yield pod.failed(
                 f"claim-terminating:{name}",

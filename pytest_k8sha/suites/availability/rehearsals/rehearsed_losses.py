@@ -11,8 +11,13 @@ from pytest_k8sha.core.reason_code import MissingPrerequisite, ReasonCode
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.judge import Judge, skipped_subjects
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
-from pytest_k8sha.whatif import findings, scenarios, unjudged_pods
-from pytest_k8sha.whatif.unread_resources import NEW_PODS, withhold_passes
+from pytest_k8sha.whatif import findings, node_causes, scenarios, unjudged_pods
+from pytest_k8sha.whatif.unread_resources import (
+    BUDGETS,
+    NEW_PODS,
+    dependent_workloads,
+    withhold_passes,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -84,6 +89,7 @@ def judge_zones(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
       `backoffLimit` is left, or `podFailurePolicy` does not allow one.
     - Other pods that run to completion, and pods with a negative priority. Any other pod without a
       controller fails.
+    - The catalog pods of the Operator Lifecycle Manager.
     - GKE's balloon pods, and other pods with the annotation
       `cluster-autoscaler.kubernetes.io/daemonset-pod`, unless a built-in controller owns them.
 
@@ -108,6 +114,8 @@ def judge_zones(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     changes no verdict.
     """
     zones = scenarios.zones(sweep.source.snapshot)
+    if sweep.source.only_zone:
+        judge.measure("zones", 1, "zone")
     if len(zones) < 2:
         raise NotEvaluated(f"needs nodes in at least 2 zones, and this cluster has {len(zones)}")
 
@@ -236,8 +244,15 @@ def _rehearse_and_judge(
             f"no workload has a ready pod; {skipped_subjects(judge.findings)}".removesuffix("; ")
         )
 
-    findings.report(judge, list(map(sweep.run, selected)), source.ready, namespaces)
-    withhold_passes(judge, source.snapshot, NEW_PODS)
+    outcomes = list(map(sweep.run, selected))
+    findings.report(judge, outcomes, source.ready, namespaces)
+    judge.findings[:] = node_causes.add(judge.findings, source, outcomes)
+
+    # No budget delays a loss, but the scheduler considers budgets when it chooses whom to preempt.
+    preempts = any(effect.preempted for outcome in outcomes for effect in outcome.effects.values())
+    needed = (*NEW_PODS, BUDGETS) if preempts else NEW_PODS
+    withhold_passes(judge, source.snapshot, needed, dependent_workloads(source))
+
     judge.measure("trials", sweep.trials - earlier_trials, f"for {len(selected)} scenarios")
     if not source.control_plane.nodes and any(scenario.action == "lose" for scenario in selected):
         judge.skipped(

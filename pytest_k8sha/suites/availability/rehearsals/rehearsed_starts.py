@@ -74,7 +74,8 @@ def judge_future_pods(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> 
     the ResourceQuotas must admit one more pod. Each pod is judged as the only new one, after the
     running Jobs have ended. A claim that is not bound is assumed to get its volume.
 
-    A CronJob also fails if it preempts a pod whose priority is not negative. For the pod of an
+    A CronJob also fails if it preempts a pod whose priority is not negative, with as many pods as
+    its `parallelism` and the quotas allow, up to 100. For the pod of an
     autoscaler, the result only names the victims.
 
     These are skipped: suspended CronJobs, the pods of other schedulers, a Pending pod for which a

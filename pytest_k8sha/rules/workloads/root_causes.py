@@ -1,0 +1,125 @@
+"""The root causes that several checks of workloads name. Findings with the same one become one problem."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core.commands import command
+from pytest_k8sha.core.finding import RootCause
+from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
+from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.pod_status import (
+    CANNOT_START,
+    container_states,
+    is_terminated,
+)
+from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.rules.workloads.pod_specs.pod_references import CLUSTER_SCOPED, Reference
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
+
+SINGLE_NODE = RootCause(
+    "single-node",
+    "The cluster has a single node: every workload stops when it fails or restarts",
+    "add two nodes, or accept the outage and keep backups outside the cluster; on one node, more replicas and "
+    "spread constraints do not help",
+)
+
+
+def shared_node(name: str) -> RootCause:
+    """Returns the cause for workloads whose replicas all run on this node, although they could use others."""
+    cordon = command("kubectl cordon {}", name)
+    return RootCause(
+        "replicas-share-node",
+        f"Node {name} runs all replicas of several workloads, which stop when it fails",
+        f"move one pod of each: run `{cordon}`, delete the pod, and uncordon the node once the new pod exists",
+        ObjectRef("Node", name),
+    )
+
+
+def dead_node(node: Object) -> RootCause:
+    """Returns the cause for a node that is not ready."""
+    name = name_of(node)
+    if condition(node, "Ready").get("status") == "False":
+        describe = command("kubectl describe node {}", name)
+        title = f"Node {name} is not ready"
+        remedy = f"repair the component that the condition Ready names in `{describe}`"
+    else:
+        title = f"Node {name} is not ready: its kubelet does not post the node status"
+        remedy = (
+            "start the machine or its kubelet, or restore its network; if it is gone for good, make sure that it "
+            "is powered off, and then delete the Node, so that its pods are replaced"
+        )
+    return RootCause("node-not-ready", title, remedy, ObjectRef("Node", name))
+
+
+def dead_node_of(pods: Iterable[Object], nodes: Iterable[Object]) -> RootCause | None:
+    """Returns the cause if all unready pods of a workload are on one of the ``nodes``, and that is not ready."""
+    dead_nodes = {name_of(node): node for node in nodes if not is_ready(node)}
+    unready = [pod for pod in pods if not (is_ready(pod) or is_terminated(pod))]
+    names = {pod["spec"].get("nodeName", "") for pod in unready}
+    if len(names) != 1 or not names <= dead_nodes.keys():
+        return None
+
+    # A pod keeps the last status that its kubelet posted. One that was failing then has a fault of its own.
+    for pod in unready:
+        reasons = {state.get("reason") for state in container_states(pod, "waiting")}
+        if reasons & {"CrashLoopBackOff", *CANNOT_START}:
+            return None
+    return dead_node(dead_nodes[names.pop()])
+
+
+def dead_node_of_workload(inventory: Inventory, workload: Workload) -> RootCause | None:
+    """Like `dead_node_of`, for a workload that lacks ready replicas."""
+    pods = inventory.pods_of(workload)
+    if sum(map(is_ready, pods)) >= workload.replicas or not inventory.resting:
+        return None
+
+    # Its pod stays Terminating on an unreachable node, and is not replaced.
+    if workload.kind == "StatefulSet":
+        pods = [pod for pod in inventory.pods if owner_of(pod).get("uid") == workload.uid]
+    return dead_node_of(pods, inventory.resting)
+
+
+def missing_object(reference: Reference, namespace: str, pods: Iterable[Object]) -> RootCause:
+    """Returns the cause for a missing object, or for a missing key if the reference has one.
+
+    ``pods`` are existing pods of the workload that needs it.
+    """
+    kind, name, key = reference
+    is_namespaced = kind not in {*CLUSTER_SCOPED, "StorageClass"}
+    ref = ObjectRef(kind, name, namespace if is_namespaced else "")
+
+    if key:
+        fact = f"{ref} has no key {key}"
+        remedy = f"restore that key in {ref}, or refer to a key that exists"
+    else:
+        fact = f"{ref} does not exist"
+        remedy = f"create {ref} before a pod that needs it is deleted"
+
+    if kind == "PriorityClass":
+        remedy = _restore_priority_class(name, pods) or remedy
+
+    cause = "required-secret-missing" if kind == "Secret" else "required-object-missing"
+    return RootCause(cause, f"{fact}, so new pods that need it cannot start", remedy, ref)
+
+
+def _restore_priority_class(name: str, pods: Iterable[Object]) -> str:
+    """Returns the remedy for a deleted class, whose value and policy admission has copied into its pods."""
+    for pod in pods:
+        spec = pod["spec"]
+        if spec.get("priorityClassName") != name or "priority" not in spec:
+            continue
+
+        create = command(
+            "kubectl create priorityclass {} --value={} --preemption-policy={}",
+            name,
+            str(spec["priority"]),
+            spec.get("preemptionPolicy", "PreemptLowerPriority"),
+        )
+        return f"create it again, with the value that its pods have: `{create}`"
+    return ""
