@@ -6,6 +6,7 @@ They are semantic versions (``gitVersion`` of ``/version``), to which distributi
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
@@ -38,3 +39,8 @@ def server_minor(git_version: str) -> int:
             f"the API server reports {git_version!r}, which is not a Kubernetes version"
         )
     return minor
+
+
+def oldest_kubelet_minor(nodes: Iterable[Object]) -> int:
+    """Returns the minor version of the oldest kubelet, which no API server is older than; 0 if it is unknown."""
+    return min((kubelet_minor(node) or 0 for node in nodes), default=0)

@@ -28,11 +28,12 @@ _POD_VOLUMES = {
 
 def purposes(inventory: Inventory) -> dict[str, Purpose]:
     """Returns the purpose of each workload that has one, by the text of its reference."""
-    pairs = ((workload.ref, _purpose(inventory, workload)) for workload in inventory.workloads)
+    pairs = ((workload.ref, purpose_of(inventory, workload)) for workload in inventory.workloads)
     return {str(ref): purpose for ref, purpose in pairs if purpose}
 
 
-def _purpose(inventory: Inventory, workload: Workload) -> Purpose | None:
+def purpose_of(inventory: Inventory, workload: Workload) -> Purpose | None:
+    """Returns the purpose of one workload; None for an ordinary one."""
     if any(map(_is_cluster_dns, inventory.services_of(workload))):
         return Purpose.DNS
 

@@ -78,8 +78,8 @@ def check_two_replicas(inventory: Inventory, judge: Judge) -> None:
     These workloads are reported, but get no fix:
 
     - A database, cache or broker, which is recognized by its image or port, and a pod that writes
-      to a claim, or to an `emptyDir` for data such as `/var/lib/grafana`. The remedy names the
-      choices instead of a replica count. If an operator's resource has a replica count, the remedy
+      to a claim, or to an `emptyDir` for data such as `/var/lib/grafana`. The remedy is about
+      the data, and names no replica count. If an operator's resource has a replica count, the remedy
       names that field.
     - One replica with the strategy `Recreate`, or with `maxSurge: 0`, which may be there so that two
       pods never run at once. With `Recreate`, the finding is a suggestion, except for a database.
@@ -181,7 +181,7 @@ def _judge_replica_count(topology: Topology, workload: Workload, least: int) -> 
     if excuse:
         words.append(excuse)
 
-    remedy = shared_claims.decision(workload)
+    remedy = shared_claims.decision(workload, inventory)
     if minimum < least and not remedy:
         scale_up = _more_replicas(inventory, workload, scaler, least)
         remedy = scale_up + _precondition(topology, workload, least)

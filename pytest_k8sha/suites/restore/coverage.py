@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.disaster_recovery.backup.coverage import claims as cluster_claims
@@ -48,8 +49,8 @@ _MISSING = {
     State.EXCEEDS_RPO: "no backup within the RPO",
 }
 _SCHEDULE_BACKUPS = (
-    f"schedule backups to {OUTSIDE}, with a tool such as Velero, the database's operator, or a CronJob. If "
-    "the volumes are backed up outside the cluster, accept this with that reason"
+    f"schedule backups of the data to {OUTSIDE}. Backups made from outside the cluster are not visible: "
+    "if you have those, accept this with that reason"
 )
 
 
@@ -272,7 +273,31 @@ def _no_tool(cluster: str, claims: Sequence[Claim]) -> Finding:
         remedy=_SCHEDULE_BACKUPS,
         code="no-backup-tool",
         suggestion=all(claim.content is Content.REPLACEABLE for claim in claims),
+        title=_no_tool_title(by_importance),
     )
+
+
+def _no_tool_title(claims: Sequence[Claim]) -> str:
+    workloads = [f"{claim.namespace}/{claim.workload.name}" for claim in claims if claim.workload]
+    names = listed(list(dict.fromkeys(workloads)))
+    return (
+        f"{{object}} {{has|have}} no visible backup of the data of {names}{_local_volumes(claims)}"
+    )
+
+
+def _local_volumes(claims: Sequence[Claim]) -> str:
+    """Returns the end of a title that names the claims whose volumes are local to a node. Empty if there are none."""
+    specs = {claim: value_at(claim.volume, "spec") or {} for claim in claims}
+    local = [claim for claim in claims if specs[claim].keys() & {"local", "hostPath"}]
+    if not local:
+        return ""
+
+    names = listed([claim.name for claim in local])
+    subject = f"the claim {names} has" if len(local) == 1 else f"the claims {names} each have"
+    fact = f"; {subject} a volume that is local to one node"
+    if all(specs[claim].get("persistentVolumeReclaimPolicy") == "Delete" for claim in local):
+        fact += ", with the reclaim policy Delete"
+    return fact
 
 
 def _finding(subject: ObjectRef, answers: Sequence[Coverage]) -> Finding:
@@ -322,7 +347,23 @@ def _failure(subject: ObjectRef, uncovered: Sequence[Coverage]) -> Finding:
         suggestion=bool(excuse),
         related=[related] if related else [],
         symptom_of=cause,
+        title=_title(lead),
+        caused_by=None if excuse else lead.caused_by,
     )
+
+
+def _title(answer: Coverage) -> str:
+    """Returns the title of a failure, if it has facts that the title of its cause lacks."""
+    code = _code(answer)
+    place = answer.store.description if answer.store else ""
+    if code == "store-in-cluster" and place and not answer.doubt:
+        backups = f"the backups of {answer.tool}" if answer.tool else "backups"
+        return f"{{object}} {{keeps|keep}} {backups} in {place}, so they are lost with the cluster"
+
+    local_volume = _local_volumes([answer.claim])
+    if code == "not-selected" and local_volume:
+        return f"{{object}} {{has|have}} no backup{local_volume}"
+    return ""
 
 
 def _code(answer: Coverage) -> str:

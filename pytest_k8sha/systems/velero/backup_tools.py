@@ -8,7 +8,8 @@ from difflib import SequenceMatcher
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
+from pytest_k8sha.core.finding import RootCause, ref_of
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.disaster_recovery.backup.coverage.objects import REDACTED, is_redacted
 from pytest_k8sha.disaster_recovery.backup.coverage.obstacles import missing_secret
@@ -31,8 +32,10 @@ from pytest_k8sha.systems.velero.recovery_points.restores import CompletedRestor
 from pytest_k8sha.systems.velero.schedules import template_of
 from pytest_k8sha.systems.velero.scope import (
     NAMESPACES,
+    SELECTS_NOTHING,
     describe_missing,
     has_redacted_scope,
+    judge_scope,
     missing_namespaces,
 )
 from pytest_k8sha.systems.velero.snapshot_count import Shortfall, shortfall
@@ -133,7 +136,12 @@ def _misnamed(claim: Claim, schedules: Sequence[_Schedule]) -> Coverage | None:
                 reason = f"{schedule.name} {describe_missing([name])}, instead of {namespace}"
                 remedy = f"replace {name} with {namespace} in {NAMESPACES} of {schedule.name}"
                 return Coverage(
-                    claim, State.MISNAMED, reason, remedy, store=schedule.store_for(claim)
+                    claim,
+                    State.MISNAMED,
+                    reason,
+                    remedy,
+                    store=schedule.store_for(claim),
+                    caused_by=schedule.misnamed_cause(namespace, remedy),
                 )
     return None
 
@@ -220,6 +228,8 @@ class _Schedule:
         """Returns what the Schedule does with a claim, provided that it includes its namespace."""
         method = self.method(claim)
         state, reason, remedy = method
+        # A Schedule for all namespaces does not show which claims its selector is meant for.
+        is_meant = claim.namespace in (self.template.get("includedNamespaces") or ())
         answer = Coverage(
             claim,
             state,
@@ -227,9 +237,30 @@ class _Schedule:
             remedy,
             self.obj,
             reported_as=(self.obj, last_success.OVERDUE),
+            caused_by=self._stale_selector if is_meant and state is State.NOT_SELECTED else None,
         )
         recency = last_success.for_namespaces(self._recency, self._last_backup, [claim.namespace])
         return self.evidence.applied_to(recency.applied_to(answer, self._repair), method)
+
+    @cached_property
+    def _stale_selector(self) -> RootCause | None:
+        """The cause that RST-VEL-008 reports if the label selector matches nothing at all."""
+        try:
+            return judge_scope(self.velero.objects, self.obj, self.namespaces).caused_by
+        except K8shaError:
+            return None  # the claim has no backup, whatever else the selector matches
+
+    def misnamed_cause(self, namespace: str, remedy: str) -> RootCause | None:
+        """Returns the cause for the claims of the namespace that the Schedule was meant to name."""
+        left_out = [name for name in self.namespaces if not self.may_include(name)]
+        similar = [name for name in left_out if _resembles(self.missing[0], name)]
+        if len(self.missing) > 1 or len(similar) > 1:
+            return None  # each namespace needs its own correction
+
+        includes_others = len(left_out) < len(self.namespaces)
+        name = "backup-of-missing-namespace" if includes_others else SELECTS_NOTHING
+        title = f"Namespace {namespace} has no backup: {self.name} {describe_missing(self.missing)}"
+        return RootCause(name, title, remedy, ref_of(self.obj))
 
     def store_for(self, claim: Claim) -> Store | None:
         """Returns where the Schedule would keep the data of a claim, if it included its namespace."""
@@ -341,7 +372,7 @@ class _Schedule:
             return Method(State.NO_DATA, f"leaves out {CLAIMS}", remedy)
 
         reason = "has a label selector that matches neither the claim nor its pods"
-        remedy = f"give the claims and their pods the labels that {self.name} selects, or change its selector"
+        remedy = f"extend the label selector of {self.name} to these claims and their pods"
         return Method(State.NOT_SELECTED, reason, remedy)
 
     @cached_property

@@ -6,6 +6,8 @@ from collections.abc import Collection, Iterator, Mapping
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.finding import RootCause, ref_of
+from pytest_k8sha.core.kubernetes.selectors import text
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.disaster_recovery.backup.coverage.objects import (
     REDACTED,
@@ -28,6 +30,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Judge, Object
 
 NAMESPACES = "spec.template.includedNamespaces"
+SELECTS_NOTHING = "velero-schedule-selects-nothing"
 _LABELLED_KINDS = (
     ("", "Pod"),
     ("", "PersistentVolumeClaim"),
@@ -68,7 +71,7 @@ def describe_missing(missing: list[str]) -> str:
     controls=BACKUP,
     requires=["kind:schedules.velero.io"],
     causes=[
-        Cause("velero-schedule-selects-nothing", "loss", "{object} {backs|back} up nothing"),
+        Cause(SELECTS_NOTHING, "loss", "{object} {backs|back} up nothing"),
         Cause(
             "velero-schedule-names-missing-namespace",
             "loss",
@@ -103,10 +106,11 @@ def check_scope(cluster: Cluster, judge: Judge) -> None:
         raise NotEvaluated("there is no Velero Schedule")
 
     existing = [name_of(namespace) for namespace in objects.list("", "Namespace")]
-    judge.add(_finding(objects, schedule, existing) for schedule in schedules)
+    judge.add(judge_scope(objects, schedule, existing) for schedule in schedules)
 
 
-def _finding(objects: ClusterObjects, schedule: Object, existing: Collection[str]) -> Finding:
+def judge_scope(objects: ClusterObjects, schedule: Object, existing: Collection[str]) -> Finding:
+    """Judges what a Schedule selects. ``existing`` has the names of all namespaces."""
     template = template_of(schedule)
     if schedule["spec"].get("paused"):
         return Finding.skipped(schedule, "it is paused")
@@ -145,8 +149,10 @@ def _finding(objects: ClusterObjects, schedule: Object, existing: Collection[str
             )
 
         seen = "its label selector matches no workload, pod, Service or claim in its namespaces"
-        remedy = "set the label selector to labels that the pods and claims have, or remove it"
-        return Finding.failed(schedule, seen, remedy=remedy, code="selector-matches-nothing")
+        cause = _stale_selector(schedule)
+        return Finding.failed(
+            schedule, seen, remedy=cause.remedy, code="selector-matches-nothing", caused_by=cause
+        )
 
     if missing:
         return Finding.failed(
@@ -161,6 +167,20 @@ def _finding(objects: ClusterObjects, schedule: Object, existing: Collection[str
     if by_pattern and velero.expands_patterns is None:
         return Finding.skipped(schedule, f"its patterns need Velero 1.18, and {UNKNOWN_VERSION}")
     return Finding.passed(schedule, f"it includes {listed(sorted(included)) or 'no namespace'}")
+
+
+def _stale_selector(schedule: Object) -> RootCause:
+    ref = ref_of(schedule)
+    template = template_of(schedule)
+    alternatives = template.get("orLabelSelectors")
+    field = "orLabelSelectors" if alternatives else "labelSelector"
+    labels = " or ".join(map(text, alternatives or [template.get("labelSelector")]))
+    return RootCause(
+        SELECTS_NOTHING,
+        f"{ref} backs up no data: it selects {labels}, which matches no pod or claim",
+        f"set spec.template.{field} of {ref} to labels that the pods and claims have now",
+        ref,
+    )
 
 
 def _selected(

@@ -75,7 +75,7 @@ class _Answers:
             return 2, answer.survives
         if answer.state is State.IN_CLUSTER:
             return 3, not answer.doubt, answer.survives
-        return 4, answer.state
+        return 4, answer.state, not answer.caused_by
 
     def _add(self, claims: Sequence[Claim]) -> None:
         real = [claim for claim in claims if claim.is_real]
@@ -84,7 +84,7 @@ class _Answers:
 
         answers = []
         for tool in BACKUP_TOOLS:
-            answers += _ask(tool, self._objects, real)
+            answers += [replace(each, tool=tool.name) for each in _ask(tool, self._objects, real)]
         for tool in (CRONJOBS, OTHER_TOOLS):
             answers += _ask(tool, self._objects, claims)
         for answer in answers:

@@ -38,7 +38,7 @@ def by_store(answer: Coverage, copies: Sequence[Coverage] = ()) -> Coverage:
 
     if not has_backups:
         remedy = f"first {_remedy(store)}, because {_loss(store)}; then {answer.remedy}"
-        return replace(answer, remedy=remedy)
+        return replace(answer, remedy=remedy, caused_by=None)
 
     reason = f"{answer.reason}; {_loss(store)}"
     return replace(answer, state=State.IN_CLUSTER, reason=reason, remedy=_remedy(store))
@@ -61,6 +61,7 @@ def _into_itself(answer: Coverage, store: Store) -> Coverage:
         remedy=remedy,
         store=replace(store, survives=Survives.NOTHING),
         is_overdue=False,
+        caused_by=None,
         doubt="The volume itself is outside the cluster" if is_outside else answer.doubt,
     )
 

@@ -11,6 +11,7 @@ from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.finding import RootCause
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.model import ObjectRef
     from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
@@ -109,6 +110,10 @@ class Coverage:
     """A sentence that says why the backups may survive although ``store`` does not. That makes it a suggestion."""
     is_age_minimum: bool = False
     """Whether the saved data is older than ``last_success``, which is then the time of a copy of the store."""
+    caused_by: RootCause | None = None
+    """The mistake in a schedule that leaves this claim, and possibly others, without a backup."""
+    tool: str = ""
+    """The name of the system that gave the answer. Only `survey` sets this."""
 
     @property
     def survives(self) -> Survives:

@@ -19,7 +19,7 @@ from pytest_k8sha.core.kubernetes.rollouts import (
     uses_recreate,
 )
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.workloads import custom_kinds, remedies, unmanaged_pods
+from pytest_k8sha.rules.workloads import custom_kinds, remedies, state, unmanaged_pods
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.disruptions import surge
 from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import counts, selected_replicas
@@ -92,8 +92,8 @@ def check_rolling_updates(inventory: Inventory, judge: Judge) -> None:
     because another pod may take the place.
 
     There is no fix for `Recreate`, or for one replica with `maxSurge: 0`, because the program may
-    not work with an old and a new pod at once. One replica with `Recreate` is a suggestion, except
-    for a database.
+    not work with an old and a new pod at once. One replica with `Recreate` is a suggestion, unless it
+    has an autoscaler and keeps no data.
     """
     judge.add(with_fixes(inventory, rollout(inventory), rollouts.fix))
 
@@ -217,6 +217,11 @@ def _judge_recreate(inventory: Inventory, topology: Topology, workload: Workload
     if is_choice:
         observation = f"{observation}; with one replica, it seems meant to run alone"
 
+    # The strategy is right for such a pod. AVL-WRK-001 reports that there is only one.
+    protects_data = inventory.wanted(workload) == 1 and state.may_keep_data(workload)
+    if protects_data and not is_choice:
+        observation = f"{observation}; that keeps two pods from writing its data at once"
+
     return Finding.failed(
         workload,
         observation,
@@ -224,14 +229,14 @@ def _judge_recreate(inventory: Inventory, topology: Topology, workload: Workload
         remedy=_recreate_remedy(inventory, topology, workload),
         field="spec.strategy.type",
         code="recreate-strategy",
-        suggestion=is_choice,
+        suggestion=is_choice or protects_data,
     )
 
 
 def _recreate_remedy(inventory: Inventory, topology: Topology, workload: Workload) -> str:
     """Recreate is not the default, so each remedy states the condition under which it can be given up."""
     is_single = inventory.wanted(workload) == 1
-    choices = shared_claims.decision(workload) if is_single else ""
+    choices = shared_claims.decision(workload, inventory) if is_single else ""
     if choices:
         return f"keep Recreate, so that two pods never run at once, and {choices}"
 

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, TypeVar
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.core.kubernetes.quantity import parse
-from pytest_k8sha.core.kubernetes.versions import kubelet_minor
 from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.rules.workloads.remedies import workload_of
@@ -36,8 +35,7 @@ class Planner:
     @cached_property
     def minor_version(self) -> int:
         """The minor version of the oldest kubelet, which no API server is older than; 0 if it is unknown."""
-        nodes = (*self.inventory.nodes, *self.inventory.resting)
-        return min((kubelet_minor(node) or 0 for node in nodes), default=0)
+        return self.topology.minor_version
 
     def nodes_by_zone(self, workload: Workload) -> Counter[str]:
         """The ready, schedulable nodes that accept the pods, by zone. ``""`` counts those without a zone."""

@@ -285,7 +285,8 @@ def check_selectors(inventory: Inventory, judge: Judge) -> None:
     no Service uses. That is a suggestion unless a setting or a probe confirms the other port.
 
     These findings are also suggestions: a budget that selects nothing while no similar workload lacks one,
-    a port or Service that is only for metrics, and one wrong port of a headless Service.
+    a port or Service that is only for metrics, one wrong port of a headless Service, and the backend of
+    an Ingress that also selects pods without its named target ports.
     """
     judge.add(with_fixes(inventory, selectors(inventory), services.fix_selector))
     judge.add(affinity_targets.unmatched_affinities(inventory))
@@ -371,6 +372,9 @@ def _report_no_match(
     obj: Object, selector: str, near: str, field: str, labels: Mapping[str, str]
 ) -> Finding:
     remedy = f"make {field} equal to the labels in spec.template.metadata.labels of the workload it is meant for"
+    if near:
+        remedy = f"{remedy}; the closest match is {near}"
+
     role = next((f"{key}={value}" for key, value in labels.items() if "role" in key.lower()), "")
     if role:
         advice = f"if {role} is set at run time, find out why no pod has that role, and keep the selector"

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
+from itertools import islice
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.dependencies.routes import ingress_references
 from pytest_k8sha.clusters.dependencies.settings import config_map_names
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.containers import long_running
@@ -13,6 +15,7 @@ from pytest_k8sha.core.kubernetes.flags import command_line
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.ports import (
     declared_numbers,
+    numbers_by_name,
     ports_of,
     protocol_of,
     target_of,
@@ -31,6 +34,8 @@ if TYPE_CHECKING:
 OTHER_PODS = "selects-other-pods"
 WRONG_PORT = "wrong-target-port"
 _RULE = "each endpoint of a Service answers on its target port"
+_COMPARED = 8
+"""Limits the workloads that are examined for a selector that matches many."""
 
 
 def dead_endpoints(
@@ -44,6 +49,7 @@ def dead_endpoints(
 
     yield from _other_pods(service, workloads, jobs)
     yield from _pods_of_another_service(inventory, service, workloads)
+    yield from _pods_without_named_ports(inventory, service, workloads)
     for port in spec.get("ports") or ():
         findings = [_wrong_port(inventory, service, port, workload) for workload in workloads]
         if findings[0] and all(findings):
@@ -116,6 +122,68 @@ def _pods_of_another_service(
                 code=f"{OTHER_PODS}:Service",
             )
             return
+
+
+def serves_only_others(inventory: Inventory, service: Object, workload: Workload) -> bool:
+    """Whether a Service selects a workload, but sends all its connections to the pods of other workloads."""
+    if _is_endpoint(inventory, workload, service):
+        return False
+
+    templates = inventory.indexes.template_labels(workload.namespace)
+    selected = templates.select({"matchLabels": service["spec"]["selector"]})
+    return any(_is_endpoint(inventory, other, service) for other in islice(selected, _COMPARED))
+
+
+def _is_endpoint(inventory: Inventory, workload: Workload, service: Object) -> bool:
+    """Whether selected pods get connections. A named target port leads only to the pods that have it."""
+    targets = [target_of(port) for port in service["spec"].get("ports") or ()]
+    if not targets or not all(isinstance(target, str) for target in targets):
+        return True
+
+    # An injected container may have the port.
+    containers = [*long_running(workload.pod), *inventory.running_containers(workload)]
+    return not numbers_by_name(containers).keys().isdisjoint(targets)
+
+
+def _pods_without_named_ports(
+    inventory: Inventory, service: Object, workloads: list[Workload]
+) -> Iterator[Finding]:
+    """Reports the backend of an Ingress if it also selects pods that have none of its named target ports.
+
+    Kubernetes leaves such pods out. Some ingress controllers look the name up in the first selected pod.
+    """
+    if len(workloads) < 2:
+        return
+
+    servers = [workload for workload in workloads if _is_endpoint(inventory, workload, service)]
+    others = [workload for workload in workloads if workload not in servers]
+    if not (servers and others and _is_ingress_backend(inventory, service)):
+        return
+
+    finding = Finding.failed(
+        service,
+        f"besides {servers[0]}, it selects the pods of {others[0]}, which have none of its named target ports; "
+        "an ingress controller that looks the port up in one of those finds no backend",
+        rule=_RULE,
+        remedy=remedies.for_object(
+            service,
+            f"add to spec.selector a label that all pods with the port have, and those of {others[0]} lack",
+        ),
+        related=[others[0]],
+        field="spec.selector",
+        code=f"{OTHER_PODS}:named-port",
+        title=f"{{object}} also {{selects|select}} the pods of {others[0]}, which do not have the target port",
+    )
+    yield uncertain(finding)
+
+
+def _is_ingress_backend(inventory: Inventory, service: Object) -> bool:
+    for ingress in inventory.ingresses:
+        if ingress["metadata"].get("namespace") == service["metadata"].get("namespace"):
+            backends = ingress_references(ingress.get("spec") or {})
+            if any(backend.get("name") == name_of(service) for _, backend in backends):
+                return True
+    return False
 
 
 def _gets_connections(workload: Workload, service: Object) -> bool:

@@ -26,6 +26,10 @@ if TYPE_CHECKING:
 
 COMPARED = 10
 """The number of other workloads that are examined for a selector that matches many."""
+_CONSTRAINTS_SINCE = 18
+"""The minor version of Kubernetes that enables topology spread constraints by default."""
+_FIELDS_SINCE = 27
+"""The same for both ``nodeTaintsPolicy`` and ``matchLabelKeys``."""
 
 
 class Weakness(NamedTuple):
@@ -116,6 +120,8 @@ def spread_remedy(
         gap = counts_other_pods(topology, workload, binding[0])
         if gap:
             steps.append(gap.remedy)
+    elif 0 < topology.minor_version < _FIELDS_SINCE:
+        steps.append(_step_for_old_version(workload, key, topology.minor_version))
     else:
         # DoNotSchedule excludes the nodes that lack the label.
         unlabeled = _unlabeled_nodes(topology, workload, key)
@@ -160,6 +166,14 @@ def _constraint_step(workload: Workload, key: str, terms: list[Term], *, may_req
         f"{action}: topologyKey: {key}, maxSkew: 1, whenUnsatisfiable: {mode}, nodeTaintsPolicy: Honor, "
         f"labelSelector: {own_labels(workload)}{revision}"
     )
+
+
+def _step_for_old_version(workload: Workload, key: str, minor: int) -> str:
+    """Returns a preference, because a requirement would leave pods Pending during a drain or an update."""
+    term = f"topologyKey: {key}, labelSelector: {own_labels(workload)}"
+    if minor < _CONSTRAINTS_SINCE:
+        return f"give spec.template.spec.affinity.podAntiAffinity a preferred term with weight: 100, {term}"
+    return f"give {CONSTRAINTS} an entry with {term}, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway"
 
 
 def _could_block(topology: Topology, workload: Workload, key: str) -> bool:

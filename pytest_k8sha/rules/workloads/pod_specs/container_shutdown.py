@@ -16,6 +16,7 @@ from pytest_k8sha.core.kubernetes.flags import command_line
 from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.rollouts import uses_recreate
+from pytest_k8sha.core.kubernetes.versions import oldest_kubelet_minor
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import custom_kinds, remedies, state, unmanaged_pods
@@ -23,6 +24,7 @@ from pytest_k8sha.rules.workloads.admission import injectors
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import rollouts
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, with_fixes
+from pytest_k8sha.rules.workloads.networking.service_endpoints import serves_only_others
 from pytest_k8sha.rules.workloads.pod_specs.container_fields import (
     describe_handler,
     field_path,
@@ -80,6 +82,7 @@ def _delay_pattern() -> re.Pattern[str]:
 def shutdown(inventory: Inventory) -> Iterator[Finding]:
     """A container that serves requests waits in preStop until load balancers have removed it, and then has time to
     finish. Only a workload that a Service selects receives requests."""
+    minor = oldest_kubelet_minor(inventory.nodes)
     for workload in inventory.workloads:
         if not inventory.fronts_of(workload):
             yield Finding.not_applicable(
@@ -93,7 +96,7 @@ def shutdown(inventory: Inventory) -> Iterator[Finding]:
         # A native sidecar stops after the main containers, so the main containers must wait.
         serving = [c for c in inventory.serving(workload) if c in workload.containers]
         for container in serving or workload.default_containers:
-            result = _check_container(workload, container, grace)
+            result = _check_container(workload, container, grace, minor)
             hook = (container.get("lifecycle") or {}).get("preStop")
             lacks_hook = not result.is_passed and not hook
             if lacks_hook and is_placeholder(container):
@@ -104,6 +107,9 @@ def shutdown(inventory: Inventory) -> Iterator[Finding]:
                 result = Finding.skipped(result.subject, reason, about=workload)
             elif not result.is_passed and result.code != "grace-period-too-short" and no_delay:
                 result = Finding.not_applicable(result.subject, no_delay, about=workload)
+            elif result.is_failed and workload.scalable and not inventory.wanted(workload):
+                seen = f"{result.seen}; but it is scaled to zero"
+                result = replace(result, seen=seen, suggestion=True)
             elif result.is_failed and _stops_before_replacement(inventory, workload):
                 seen = (
                     f"{result.seen}; but with one replica, no other pod could take those requests"
@@ -125,9 +131,11 @@ def _needs_no_delay(inventory: Inventory, workload: Workload) -> str:
     """Why a preStop sleep would save no request; empty if it would."""
     if state.is_database(workload):
         return "the clients of a database keep their connections open, so a preStop sleep only delays their reconnect"
-    if all(
-        value_at(service, "spec.clusterIP") == "None" for service in inventory.fronts_of(workload)
-    ):
+
+    services = inventory.fronts_of(workload)
+    if all(serves_only_others(inventory, service, workload) for service in services):
+        return "its pods have none of the named ports that its Services target, so they get no requests"
+    if all(value_at(service, "spec.clusterIP") == "None" for service in services):
         return "its Services are headless, so clients choose a pod without a load balancer"
     return ""
 
@@ -155,12 +163,13 @@ def check_shutdown(inventory: Inventory, judge: Judge) -> None:
 
     The check asks for no preStop sleep from a database, or from a workload whose Services are all
     headless or for metrics. A Service is for metrics if the names of its ports say so, if its name
-    ends in `-metrics` or `-metrics-service`, or if it leads to kube-rbac-proxy.
+    ends in `-metrics` or `-metrics-service`, or if it leads to kube-rbac-proxy. The finding for a
+    workload that is scaled to zero is a suggestion.
     """
     judge.add(with_fixes(inventory, shutdown(inventory), _fix))
 
 
-def _check_container(workload: Workload, container: Object, grace: int) -> Finding:
+def _check_container(workload: Workload, container: Object, grace: int, minor: int) -> Finding:
     """Judges whether a container delays its shutdown, and for less than the ``grace`` period."""
     name = Subject(f"{workload} container {container.get('name')}", workload)
     rule = "a container that serves waits in preStop until requests stop arriving, and then has time to finish"
@@ -188,10 +197,7 @@ def _check_container(workload: Workload, container: Object, grace: int) -> Findi
         field = field_path(workload, container, "lifecycle.preStop")
         cause = "preStop lasts 0 s" if hook else "no preStop"
         observation = f"{cause}: it stops while load balancers still send requests to it"
-        remedy = (
-            f"set {field}.sleep.seconds: 10 and {_GRACE} well above it "
-            "(before Kubernetes 1.30, an exec hook with sleep)"
-        )
+        remedy = _pre_stop_remedy(field, grace, minor)
         return Finding.failed(
             name, observation, rule=rule, remedy=remedy, field=field, code="missing-prestop"
         )
@@ -204,6 +210,18 @@ def _check_container(workload: Workload, container: Object, grace: int) -> Findi
     return Finding.that(
         grace > seconds, name, text, rule=rule, remedy=remedy, field=_GRACE, code=code
     )
+
+
+def _pre_stop_remedy(field: str, grace: int, minor: int) -> str:
+    """Returns the hook that the minor version of Kubernetes supports. ``minor`` is 0 if that is unknown."""
+    longer_grace = f"{_GRACE}: {SLEEP + (grace or DEFAULT_GRACE)}"
+    if 0 < minor < SLEEP_SINCE:
+        return f'set {field}.exec.command: [sleep, "{SLEEP}"] and {longer_grace}; the image must contain sleep'
+
+    remedy = f"set {field}.sleep.seconds: {SLEEP} and {longer_grace}"
+    if not minor:
+        remedy += f" (before Kubernetes 1.{SLEEP_SINCE}, an exec hook with sleep)"
+    return remedy
 
 
 def _shutdown_delay(container: Object) -> float:

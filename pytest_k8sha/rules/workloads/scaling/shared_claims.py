@@ -7,7 +7,9 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.rollouts import uses_recreate
+from pytest_k8sha.core.model import Purpose
 from pytest_k8sha.rules.workloads import namespaces, operators, state
+from pytest_k8sha.rules.workloads.purposes import purpose_of
 from pytest_k8sha.rules.workloads.scaling import singletons
 
 if TYPE_CHECKING:
@@ -20,6 +22,15 @@ ADD_REPLICAS = (
 )
 """For the remedy of a check, which must be right for any workload."""
 
+ADD_VOLUME = (
+    "mount a PersistentVolumeClaim at the data directory; export the data first, because that change "
+    "replaces the pod"
+)
+REPLICATE = (
+    "set up replication with automatic failover, for example with an operator; more replicas alone do not "
+    "copy the data"
+)
+
 _CONTROLLER = re.compile(r"\b(controller|operator|scheduler|exporter)\b")
 _REPLICATED = re.compile(
     r"\b(ingress|traefik|kong|coredns|kube-dns|webhook|istiod|metrics-server)|gateway\b"
@@ -27,8 +38,11 @@ _REPLICATED = re.compile(
 """Matches the names of add-on components that are made to run several replicas."""
 
 
-def decision(workload: Workload) -> str:
-    """The choices for a workload that must not simply get another replica; empty for any other workload."""
+def decision(workload: Workload, inventory: Inventory | None = None) -> str:
+    """The next step for a workload that must not simply get another replica; empty for any other workload.
+
+    With ``inventory``, a database is also recognized by the ports of its Services.
+    """
     reason = singletons.exemption(workload.pod)
     if reason:
         return f"accept an outage while its pod is replaced: {reason}"
@@ -45,15 +59,17 @@ def decision(workload: Workload) -> str:
     if workload.replicas > 1:
         return f"decide whether it needs another member, and add one only by a procedure that replicates {data}"
 
-    choices = "move the data to a database or object store"
-    if state.is_database(workload):
-        # The same for all databases, so that their entry of the to-do list can show it.
-        data = "its data"
-        choices = (
-            "set up replication with failover, move to an operator or a managed service that does"
-        )
+    # These are the same for all databases, so that their entry of the to-do list can show them.
+    purpose = purpose_of(inventory, workload) if inventory else None
+    if purpose is Purpose.EPHEMERAL_DATABASE:
+        return ADD_VOLUME
+    if purpose is Purpose.DATABASE or state.is_database(workload):
+        return REPLICATE
 
-    return f"decide how to protect {data}, which more replicas would not replicate: {choices}, or accept the outage"
+    return (
+        "decide whether it may be down while its pod is replaced; if not, follow the program's guide to high "
+        f"availability, because more replicas alone do not replicate {data}"
+    )
 
 
 def is_replicated(workload: Workload) -> bool:
@@ -109,7 +125,7 @@ def qualified(workload: Workload, remedy: str) -> str:
             "there to prevent that"
         )
     if may_run_alone(workload):
-        return f"accept the outage, unless two pods may run at once, as with leader election; if so, {remedy}"
+        return f"only if two pods may run at once, as with leader election, {remedy}"
     if workload.replicas == 1 and not (workload.operator or is_replicated(workload)):
         return f"if two pods may run at once, {remedy}"
     return remedy

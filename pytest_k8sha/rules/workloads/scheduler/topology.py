@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes import node_affinity
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
+from pytest_k8sha.core.kubernetes.versions import oldest_kubelet_minor
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import NodeAutoscalers
 from pytest_k8sha.rules.workloads.cluster_nodes.node_lifecycle import is_temporary
@@ -65,6 +66,11 @@ class Topology:
     def zoned(self) -> bool:
         """Whether the cluster has two zones, including zones that are down or cordoned."""
         return len(set(self.inventory.domains_by_node(ZONE).values())) >= 2
+
+    @cached_property
+    def minor_version(self) -> int:
+        """The minor version of Kubernetes that all nodes have at least; 0 if it is unknown."""
+        return oldest_kubelet_minor((*self.inventory.nodes, *self.inventory.resting))
 
     def specs(self, workload: Workload) -> list[Object]:
         """Returns the template with the `SCHEDULING` fields of each pod, without duplicates."""

@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.kubernetes.objects import labels_of
+from pytest_k8sha.core.kubernetes.owners import controller_name
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.versions import minor_of
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.permissions.rbac_rules import RbacRules
@@ -14,7 +16,13 @@ from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.admission.podsecurity import PREFIX
 from pytest_k8sha.suites.tenancy.fixes import pod_specs
-from pytest_k8sha.suites.tenancy.fixes.pod_security import decision, meets, set_labels
+from pytest_k8sha.suites.tenancy.fixes.pod_security import (
+    decision,
+    meets,
+    next_step,
+    node_access,
+    set_labels,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -67,12 +75,48 @@ def judge_labels(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
             labels = labels_of(obj)
             levels = _levels_to_set(labels, minimums, minor)
             fixes = set_labels(cluster, obj, levels) if levels else {}
-            remedy = decision(cluster, namespace, levels)
+            workload, access = (
+                _with_node_access(cluster, namespace) if "enforce" in levels else ("", "")
+            )
+            remedy = decision(cluster, namespace, levels) or next_step(
+                cluster, namespace, levels, workload
+            )
+            title = _title(labels, minimums["enforce"], workload, access)
             agent = _privileged_agent(cluster, namespace, labels)
 
             for mode, minimum in minimums.items():
                 fix = fixes.get(mode)
-                _judge_mode(judge, namespace, labels, mode, minimum, minor, fix, remedy, agent)
+                _judge_mode(
+                    judge, namespace, labels, mode, minimum, minor, fix, remedy, agent, title
+                )
+
+
+def _with_node_access(cluster: Cluster, namespace: str) -> tuple[str, str]:
+    """Returns the name of a running workload that has access to its node, and that access. Empty if none is known."""
+    try:
+        pods = cluster.snapshot.current("v1", "Pod", namespace)
+    except K8shaError:
+        return "", ""
+
+    for pod in pods:
+        access = node_access(pod)
+        if access and not is_terminated(pod):
+            return f"{namespace}/{controller_name(pod)}", access
+    return "", ""
+
+
+def _title(labels: Mapping[str, str], minimum: str, workload: str, access: str) -> str:
+    """Returns the title for a namespace that enforces less than ``minimum``; empty for any other."""
+    if _is_strict(labels, "enforce", minimum):
+        return ""
+
+    level = labels.get(f"{PREFIX}enforce")
+    title = "{object} {has|have} no label that enforces Pod Security"
+    if level:
+        title = (
+            f"{{object}} {{enforces|enforce}} the Pod Security level {level} instead of {minimum}"
+        )
+    return f"{title}, and {workload} {access}" if workload else title
 
 
 def _privileged_agent(cluster: Cluster, namespace: str, labels: Mapping[str, str]) -> str:
@@ -128,9 +172,10 @@ def _judge_mode(
     fix: Fix | None,
     remedy: str,
     agent: str,
+    title: str = "",
 ) -> None:
     """Checks the level and the version of one mode: enforce, audit or warn. ``remedy`` replaces the usual ones, and
-    ``agent`` is the DaemonSet that needs the level privileged."""
+    ``agent`` is the DaemonSet that needs the level privileged. ``title`` is for a weak level of enforce."""
     judge = about_namespace(judge, namespace)
     field = f"metadata.labels[{PREFIX}{mode}]"
     caution = _CAUTION if mode == "enforce" else ""
@@ -146,6 +191,7 @@ def _judge_mode(
         seen=seen,
         remedy=remedy or f"set {PREFIX}{mode}={minimum}{caution}",
         code=f"pod-security-level:{level or 'unset'}",
+        title=title if mode == "enforce" else "",
         field=field,
         fix=fix,
         suggestion=bool(agent),

@@ -9,6 +9,7 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.resource_usage import usage
 from pytest_k8sha.suites.tenancy import controls
+from pytest_k8sha.suites.tenancy.fair_share import quota_keys
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -27,12 +28,23 @@ if TYPE_CHECKING:
     why="At 90 % the surge of a rolling update is refused, and the update hangs half-way.",
     remedy="Raise the quota or clean up; the report warns from 80 % (--k8sha-quota sets both thresholds).",
     controls=controls.CAPACITY,
-    causes=[Cause("quota-nearly-full", "maintenance", "{object} {is|are} nearly full")],
+    causes=[
+        Cause("quota-nearly-full", "maintenance", "{object} {is|are} nearly full"),
+        Cause(
+            "quota-counts-nothing",
+            "exposed",
+            "{object} {has|have} a key that Kubernetes never counts",
+            code=quota_keys.CODE,
+        ),
+    ],
     on_copy="configuration",
 )
 def check_usage(
     cluster: Cluster, tenants: Sequence[Tenant], judge: Judge, k8sha_options: TenancyOptions
 ) -> None:
+    """A quota also fails if it names an extended resource, such as `nvidia.com/gpu`, without the prefix
+    `requests.`. Kubernetes accepts such a key, and never counts it.
+    """
     judge_usage(judge, cluster, tenants, k8sha_options.thresholds, k8sha_options.prices)
 
 
@@ -49,10 +61,20 @@ def judge_usage(
     """
     limits = thresholds or usage.Thresholds()
     usages = usage.uses(cluster, tenants)
-    if not usages:
+
+    ignored = {}
+    for tenant in tenants:
+        for namespace in tenant.namespaces:
+            ignored.update(quota_keys.ignored_keys(cluster, namespace))
+    judge.add(ignored.values())
+
+    if not (usages or ignored):
         judge.skipped("quotas", "no tenant has a ResourceQuota")
 
     for use in usages:
+        if (use.namespace, use.quota, use.resource) in ignored:
+            continue
+
         subject = f"{use.namespace}: {use.resource} of quota {use.quota}"
         ref = ObjectRef("ResourceQuota", use.quota, use.namespace)
         state = limits.state(use.share)

@@ -15,6 +15,7 @@ from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.text import listed
 from pytest_k8sha.suites.tenancy.fixes import creators, pod_specs
 
 if TYPE_CHECKING:
@@ -81,6 +82,24 @@ def decision(cluster: Cluster, namespace: str, levels: Mapping[str, str]) -> str
     )
 
 
+def next_step(cluster: Cluster, namespace: str, levels: Mapping[str, str], refused: str) -> str:
+    """Returns the remedy for a namespace that lacks ``enforce``, if its pods show whether that can be set now.
+
+    ``refused`` names a workload that does not meet the level, if one is known.
+    """
+    level = levels.get("enforce")
+    if not level:
+        return ""
+    if refused:
+        return (
+            f"find out whether {refused} needs its privileges. If so, run nothing else in {namespace}, and accept "
+            f"this. Set {PREFIX}enforce={level} only when no pod there has any, because it refuses such pods"
+        )
+    if _all_pods_meet(cluster, namespace, level):
+        return f"set the label {PREFIX}enforce={level}, which all current pods and templates meet"
+    return ""
+
+
 def set_labels(cluster: Cluster, namespace: Object, levels: Mapping[str, str]) -> dict[str, Fix]:
     """Returns one fix for the modes in ``levels``, by each mode that it sets. It leaves out ``enforce`` unless all pods
     and templates meet that level. Where a `decision` is needed, there is no fix."""
@@ -128,6 +147,24 @@ def _all_pods_meet(cluster: Cluster, namespace: str, level: str) -> bool:
 def meets(template: Object, level: str) -> bool:
     """Whether Pod Security admits a pod or pod template at the level ``baseline`` or ``restricted``."""
     return _is_baseline(template) and (level == "baseline" or _is_restricted(template))
+
+
+def node_access(pod: Object) -> str:
+    """Describes the widest access of a pod to its node that the level ``baseline`` forbids. Empty if it has none."""
+    spec = pod["spec"]
+    contexts = [_context(container) for container in all_containers(spec)]
+    if any(context.get("privileged") for context in contexts):
+        return "runs a privileged container"
+
+    added = {name for context in contexts for name in value_at(context, "capabilities.add") or ()}
+    forbidden = sorted(added - CAPABILITIES)
+    if forbidden:
+        return f"adds {listed(forbidden)} to its capabilities"
+    if any("hostPath" in volume for volume in spec.get("volumes") or ()):
+        return "mounts a hostPath volume"
+
+    shared = [field for field in ("hostPID", "hostIPC", "hostNetwork") if spec.get(field)]
+    return f"uses {listed(shared)}" if shared else ""
 
 
 def _context(holder: Object) -> Object:

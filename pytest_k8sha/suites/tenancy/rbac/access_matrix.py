@@ -29,7 +29,12 @@ from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant, authorize
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.fixes import bindings
 from pytest_k8sha.suites.tenancy.forbidden_requests import scope_of
-from pytest_k8sha.suites.tenancy.rbac import permission_findings, public_bindings, review_control
+from pytest_k8sha.suites.tenancy.rbac import (
+    permission_findings,
+    permission_titles,
+    public_bindings,
+    review_control,
+)
 from pytest_k8sha.suites.tenancy.rbac.permission_findings import listing, permissions_code
 from pytest_k8sha.suites.tenancy.rbac.rbac_equivalence import format_namespaces, group_by_bindings
 from pytest_k8sha.suites.tenancy.rbac.routine_permissions import are_routine
@@ -37,6 +42,7 @@ from pytest_k8sha.suites.tenancy.requirements import require_neighbour
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.model import ObjectRef
     from pytest_k8sha.rules.judge import Judge
 
 # The verbs that write, and can therefore be sent as dry runs.
@@ -328,15 +334,18 @@ def _judge_scan(judge: Judge, cluster: Cluster, persona_scan: Scan, spaces: Sequ
 
         explanation = grants.explain(cluster, reason, pairs[0])
         grant = grants.objects_in(reason)
+        is_routine = are_routine(grant, pairs, is_namespaced=any(spaces))
         judge.failed(
             subject,
             seen=f"may {listing(pairs)}: {explanation}",
-            remedy=_remedy(persona_scan.persona, explanation),
+            remedy=_remedy(persona_scan.persona, explanation, grant),
             name=name,
             code=f"access-allowed:{permissions_code(pairs, most=len(pairs))}",
             namespace=permission_findings.namespace_for(persona_scan.persona, reason),
             related=grant,
-            suggestion=are_routine(grant, pairs, is_namespaced=any(spaces)),
+            suggestion=is_routine,
+            # Another check may find a worse permission of the same binding, which must give the title.
+            title="" if is_routine else permission_titles.title(grant, pairs),
         )
 
     problems = persona_scan.problems
@@ -350,7 +359,7 @@ def _judge_scan(judge: Judge, cluster: Cluster, persona_scan: Scan, spaces: Sequ
         cloud_roles.report_unseen(judge, persona_scan.persona)
 
 
-def _remedy(persona: Persona, explanation: str) -> str:
+def _remedy(persona: Persona, explanation: str, grant: Sequence[ObjectRef]) -> str:
     """Returns how to revoke a permission. A controller in a tenant's namespace may need it."""
     revoke = permission_findings.remedy(explanation)
     if not persona.account or persona.account == "default":
@@ -359,6 +368,13 @@ def _remedy(persona: Persona, explanation: str) -> str:
     pods = persona.cluster.snapshot.current("v1", "Pod", persona.namespace)
     if not any(pod["spec"].get("serviceAccountName") == persona.account for pod in pods):
         return revoke
+
+    if [ref.kind for ref in grant] == ["ClusterRoleBinding", "ServiceAccount"]:
+        binding, account = grant
+        return (
+            f"configure the pods of {account} to use only their own namespace, and then bind the account there with "
+            f"a RoleBinding instead of {binding}. Pods that need the whole cluster belong in a platform namespace"
+        )
 
     return (
         f"pods run as this service account, and whoever can create a pod in {persona.namespace} has its permissions. "

@@ -103,10 +103,22 @@ def _report_outsider(
     names = ", ".join(map(str, bindings))
     ordered = sorted(bindings, key=str)
     removals = [fixes.for_subject(ref.namespace, ref.name, subject) for ref in bindings]
+
+    holder = subject
+    remedy = f"remove {subject} from {names}"
+    if identity.startswith(ACCOUNT):
+        # A controller often manages a second namespace, and stops working without its binding.
+        holder = f"ServiceAccount {identity.removeprefix(ACCOUNT).replace(':', '/')}"
+        remedy = (
+            f"find out whether the pods of {holder} need this access, and if so, accept it with `k8sha accept`; "
+            f"only otherwise remove the account from {names}"
+        )
+
     judge.failed(
         f"{tenant}: {subject}",
+        title=f"{holder} has access to {tenant} without belonging to it, through {{object}}",
         seen=f"{description}, has the permissions of {names}",
-        remedy=f"remove {subject} from {names}",
+        remedy=remedy,
         code=f"{cause}:{','.join(map(str, ordered))}",
         about=tenant,
         related=[*ordered, *owners, *personas],

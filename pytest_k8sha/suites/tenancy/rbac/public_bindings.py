@@ -134,6 +134,7 @@ def report_grant(
     judge.failed(
         binding_ref(grant.binding),
         seen=grant.description,
+        title=f"{{object}} {{grants|grant}} {grant.role} to {grant.subject}",
         remedy=grant.remedy,
         related=_related_namespaces(grant.subject),
         field="subjects",

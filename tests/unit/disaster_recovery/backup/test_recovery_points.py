@@ -535,3 +535,15 @@ def test_snapshots_of_an_earlier_claim_with_the_same_name_do_not_pass():
 
     rows, _ = result_of(*objects)
     assert rows["db"].status == "unknown"
+
+
+@pytest.mark.parametrize("reclaim", ["Delete", "Retain"])
+def test_the_title_names_a_local_volume_without_a_backup(reclaim):
+    volume = {"local": {"path": "/disk"}, "persistentVolumeReclaimPolicy": reclaim}
+
+    _, findings = result_of(*server("wiki", "wiki:1", 80, claims=["pages"], **volume))
+
+    title = findings["prod"].title
+    assert "shop/wiki" in title
+    assert "pages" in title
+    assert ("Delete" in title) == (reclaim == "Delete")

@@ -105,7 +105,12 @@ def test_a_wrong_target_port_is_a_problem_if_a_client_may_need_it(ports, cluster
 
 @pytest.mark.parametrize(
     ("replicas", "strategy", "is_suggestion"),
-    [(1, "Recreate", True), (1, "RollingUpdate", False), (2, "RollingUpdate", False)],
+    [
+        (0, "RollingUpdate", True),
+        (1, "Recreate", True),
+        (1, "RollingUpdate", False),
+        (2, "RollingUpdate", False),
+    ],
 )
 def test_a_prestop_hook_matters_if_another_pod_can_take_over(replicas, strategy, is_suggestion):
     web = workload(replicas=replicas, strategy={"type": strategy})
@@ -141,3 +146,47 @@ def test_replicas_in_one_zone_are_a_symptom_only_if_they_cannot_leave_it(rule, s
 
     (finding,) = bad(rule(state))
     assert finding.symptom_of == ("lost-with-zone" if selector else "")
+
+
+def server_and_agent(ingress_backend):
+    container = {"name": "web", "ports": [{"name": "http", "containerPort": 80}]}
+    agent = workload("agent", kind="DaemonSet", labels={"app": "web", "part": "agent"})
+    agent.obj["status"] = {"desiredNumberScheduled": 3}
+    return inventory(
+        workload(pod={"containers": [container]}),
+        agent,
+        services=[service()],
+        ingresses=[thing("Ingress", defaultBackend={"service": {"name": ingress_backend}})],
+    )
+
+
+def test_selected_pods_without_the_named_port_need_no_prestop_hook():
+    (finding,) = bad(container_shutdown.shutdown(server_and_agent("web")))
+
+    assert finding.object.kind == "Deployment"
+
+
+def test_selected_pods_without_the_named_port_are_a_suggestion_behind_an_ingress():
+    (finding,) = bad(selectors(server_and_agent("web")))
+
+    assert (finding.object.kind, finding.related[0].name) == ("Service", "agent")
+    assert finding.suggestion
+    assert not bad(selectors(server_and_agent("other")))
+
+
+@pytest.mark.parametrize(
+    ("rule", "field", "since"),
+    [
+        (container_shutdown.shutdown, "sleep.seconds", 30),
+        (spread.spread_constraints, "matchLabelKeys", 27),
+        (spread.spread_constraints, "topologySpreadConstraints", 18),
+    ],
+)
+def test_a_remedy_names_only_fields_that_the_cluster_has(rule, field, since):
+    def remedy(minor):
+        status = {"nodeInfo": {"kubeletVersion": f"v1.{minor}.0"}}
+        versioned = [{**node, "status": status} for node in nodes()]
+        return bad(rule(inventory(workload(), services=[service()], nodes=versioned)))[0].remedy
+
+    assert field in remedy(since)
+    assert field not in remedy(since - 1)

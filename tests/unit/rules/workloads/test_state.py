@@ -11,7 +11,7 @@ from pytest_k8sha.rules.workloads import references, state
 from pytest_k8sha.rules.workloads.disruptions import budgets, updates
 from pytest_k8sha.rules.workloads.pod_placement import spread
 from pytest_k8sha.rules.workloads.pod_specs import container_probes, container_shutdown
-from pytest_k8sha.rules.workloads.scaling import autoscalers
+from pytest_k8sha.rules.workloads.scaling import autoscalers, shared_claims
 from pytest_k8sha.rules.workloads.workload import Workload
 from tests.unit.rules.workloads.test_fixes import cluster, fixes, web
 from tests.unit.workload_sample import bad, budget, inventory, service, thing, workload
@@ -115,8 +115,10 @@ def test_data_needs_a_decision_instead_of_replicas(subject: Workload, scaled: bo
         )
     ]
     assert len(remedies) >= 4
+    assert shared_claims.decision(subject)
     assert all(
-        "decide" in remedy and not re.search(r"[Rr]eplicas: \d|\d replicas", remedy)
+        shared_claims.decision(subject) in remedy
+        and not re.search(r"[Rr]eplicas: \d|\d replicas", remedy)
         for remedy in remedies
     )
     assert fixes(references.check_two_replicas, objects) == [None]
@@ -186,3 +188,29 @@ def test_a_host_port_needs_the_old_pod_to_stop_first() -> None:
     [finding] = bad(updates.rollout(cluster(subject, size=1)))
     assert "maxUnavailable: 1, maxSurge: 0" in finding.remedy
     assert "more replicas" not in finding.remedy
+
+
+@pytest.mark.parametrize(
+    ("image", "port", "volume", "expected"),
+    [
+        ("ledger-store:2", 5432, CLAIM, {shared_claims.REPLICATE}),
+        ("mongo:7", 27017, {"emptyDir": {}}, {shared_claims.ADD_VOLUME}),
+        ("wiki:2", 8080, CLAIM, set()),
+    ],
+)
+def test_a_single_database_gets_the_step_that_it_lacks(image, port, volume, expected) -> None:
+    pod = running(image, volume=volume).pod
+    objects = inventory(workload(replicas=1, pod=pod), services=[service(ports=[{"port": port}])])
+
+    [finding] = bad(references.replicas(objects, 2))
+
+    assert {finding.remedy} & {shared_claims.REPLICATE, shared_claims.ADD_VOLUME} == expected
+
+
+@pytest.mark.parametrize(("replicas", "is_suggestion"), [(1, True), (2, False)])
+def test_recreate_is_right_for_the_only_pod_of_a_database(replicas, is_suggestion) -> None:
+    database = web(container=REDIS, replicas=replicas, strategy={"type": "Recreate"})
+
+    [finding] = bad(updates.rollout(cluster(database)))
+
+    assert finding.suggestion == is_suggestion
