@@ -240,12 +240,8 @@ class _Redaction:
                 for name, item in value.items()
             }
 
-        # A string is plain if it is "/", survives `redact_text`, or is one of the allowed values.
-        is_plain = not isinstance(value, str) or value in (
-            "/",
-            redact_text(value),
-            *(schema.get("enum") or ()),
-        )
+        is_allowed = value in (schema.get("enum") or ())
+        is_plain = not isinstance(value, str) or is_allowed or _is_plain_default(value)
         if is_plain and not SENSITIVE.search(field):
             return value
 
@@ -368,6 +364,15 @@ def _mode_of_kind(group: str, kind: str) -> _Mode:
 
 
 @lru_cache(maxsize=4096)
+def _is_plain_default(text: str) -> bool:
+    """Whether a default is "/", the origin of a URL, or common words. What looks like a name can be a password."""
+    if text == "/" or "://" in text:
+        return redact_text(text, "path") == text
+
+    has_only_common_words = all(redact_text(word, "value") == word for word in text.split())
+    return has_only_common_words and redact_text(text) == text
+
+
 def _mode_of(key: str, parent: _Mode) -> _Mode:
     """Returns the mode of the field ``key``, given that of its parent. The first rule that matches
     wins.
