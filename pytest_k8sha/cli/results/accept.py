@@ -205,8 +205,9 @@ def _accept_all(
 def _open_counts(model: ReportModel) -> str:
     """Counts what ``--all`` accepts, such as ``3 problems, 1 suggestion, 0 inconclusive subjects``."""
     from pytest_k8sha.reports.exceptions import accept_all
+    from pytest_k8sha.reports.problems.combining import combine_problems
 
-    problems = accept_all.open_problems(model)
+    problems = combine_problems(accept_all.open_problems(model), model)
     suggestions = sum(problem.suggestion for problem in problems)
     subjects = {subject.id for subject in accept_all.open_subjects(model)}
     counts = [
@@ -289,7 +290,7 @@ def _for_problems(
     everything = problems(model)
     selection = model.selection
     groups: dict[tuple[str, ...], list[Problem]] = {}
-    for problem in matching(reference, everything):
+    for problem in _by_object(matching(reference, everything), model):
         is_cause = reference.lower() == problem.cause
         if is_cause and not selection.includes(problem.namespace, problem.team):
             continue  # a filtered report also has the problems of the whole cluster
@@ -325,6 +326,16 @@ def _for_problems(
         else:
             rules.append(rule_for_problems(group, **{field: value}, **terms))
     return rules
+
+
+def _by_object(problems: Iterable[Problem], model: ReportModel) -> Iterator[Problem]:
+    """Replaces each combined problem with its parts, so that an object that is affected later is not accepted."""
+    for problem in problems:
+        if not problem.parts:
+            yield problem
+        for part in problem.parts:
+            if model.selection.includes(part.namespace, part.team):
+                yield part
 
 
 def _list(findings: list[Offender], *, as_json: bool) -> None:

@@ -239,6 +239,9 @@ def _describe_problem(problem: Problem, remedy: str, model: ReportModel) -> Iter
     facts += [f"cause {problem.cause}", f"since {problem.since[:10]}"]
     yield from wrap("; ".join(facts), "  ")
 
+    for part in problem.parts:
+        yield from wrap(part.title, "  includes: ", suffix=f" [{part.id}]")
+
     for finding in problem.findings[:SHOWN]:
         text = ": ".join(part for part in (finding.check, finding.subject, finding.seen) if part)
         accepted = f" (accepted {finding.accepted})" if finding.accepted else ""

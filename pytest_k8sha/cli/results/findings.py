@@ -234,7 +234,9 @@ def _lines(problems: Sequence[Problem]) -> Iterator[str]:
         if all(problem.call for problem in group):
             yield from _search_lines(group)
         else:
-            yield from map(_problem_line, group)
+            for problem in group:
+                yield _problem_line(problem)
+                yield from (f"  {_problem_line(part)}" for part in problem.parts)
         yield ""
 
 

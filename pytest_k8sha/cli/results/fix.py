@@ -123,7 +123,13 @@ def _select(references: Sequence[str], model: ReportModel) -> list[Problem]:
             raise problem_lookup.unknown(reference, everything, kind="the run has no such problem")
         ids.update(problem.id for problem in matches)
 
-    return [problem for problem in everything if not references or problem.id in ids]
+    selected = []
+    for problem in everything:
+        if not references or problem.id in ids:
+            selected.append(problem)
+        else:
+            selected += [part for part in problem.parts if part.id in ids]
+    return selected
 
 
 def _without_suggestions(

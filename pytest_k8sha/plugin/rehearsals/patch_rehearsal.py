@@ -87,7 +87,7 @@ def _problems_with_patch(
     session: Session, model: ReportModel, clusters: Sequence[str]
 ) -> dict[str, list[Problem]]:
     """Returns the problems whose patches are to be rehearsed, for each of the clusters that has some."""
-    with_patch = [problem for problem in problems(model) if problem.fix]
+    with_patch = [part for problem in problems(model) for part in problem.to_fix if part.fix]
     if not session.config.option.k8sha_rehearse_suggestions:
         with_patch = [problem for problem in with_patch if not problem.suggestion]
 

@@ -14,7 +14,7 @@ from pytest_k8sha.reports.comparison.coverage import Coverage
 from pytest_k8sha.reports.findings import Offender, foreign_clusters, index, match, offenders
 from pytest_k8sha.reports.model import ReportModel, Result, severity_rank, together
 from pytest_k8sha.reports.ownership.teams import comparable
-from pytest_k8sha.reports.problems import problems, symptoms
+from pytest_k8sha.reports.problems import object_problems, symptoms
 from pytest_k8sha.reports.sections.timeline import Timeline, called, measured
 
 if TYPE_CHECKING:
@@ -145,7 +145,7 @@ def _compare_findings(comparison: Comparison, now: ReportModel, before: ReportMo
     upgraded = {run.tool_version for run in now.runs} != {run.tool_version for run in before.runs}
     since, absent = continued(new, old, upgraded=upgraded)
     if new.keys() - since.keys():  # one of these may only be a symptom of an earlier finding
-        since = symptoms.first_seen(problems(now), old.values()) | since
+        since = symptoms.first_seen(object_problems(now), old.values()) | since
 
     results = by_key(now)
     earlier_results = by_key(before)

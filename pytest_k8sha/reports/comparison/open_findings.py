@@ -17,7 +17,7 @@ from pytest_k8sha.reports.comparison import hidden_findings
 from pytest_k8sha.reports.comparison.compare import by_key, continued, coverage_of
 from pytest_k8sha.reports.comparison.hidden_findings import OpenFinding
 from pytest_k8sha.reports.findings import foreign_clusters
-from pytest_k8sha.reports.problems import problems
+from pytest_k8sha.reports.problems import object_problems
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import ReportModel
@@ -35,7 +35,7 @@ class OpenFindings(BaseModel):
         """Returns the findings of a run on the clusters that it did not create."""
         uids = lasting_uids(model)
         found = cls(clusters={uid: {} for uid in uids.values()})
-        for problem in problems(model):
+        for problem in object_problems(model):
             if problem.cluster not in uids:
                 continue
             for finding in problem.findings:

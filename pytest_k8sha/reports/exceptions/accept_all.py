@@ -20,7 +20,7 @@ from pytest_k8sha.reports.exceptions.rules import (
 )
 from pytest_k8sha.reports.findings import all_inconclusive_subjects, index
 from pytest_k8sha.reports.not_checked.missing_rights import missing_right, open_question
-from pytest_k8sha.reports.problems import Problem, problems
+from pytest_k8sha.reports.problems import Problem, object_problems
 from pytest_k8sha.rules.judge import CONTROL
 
 if TYPE_CHECKING:
@@ -85,7 +85,7 @@ def open_problems(model: ReportModel) -> list[Problem]:
     """Returns the problems and suggestions that are not accepted and can be."""
     drills = {result.name for result in model.failed_drills}
     result = []
-    for problem in problems(model):
+    for problem in object_problems(model):
         # A filtered report also has the problems of the whole cluster.
         if not model.selection.includes(problem.namespace, problem.team):
             continue

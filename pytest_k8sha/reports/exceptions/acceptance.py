@@ -16,7 +16,8 @@ from pytest_k8sha.reports.findings import (
     inconclusive_subjects,
     of_result,
 )
-from pytest_k8sha.reports.problems import Problem, problems
+from pytest_k8sha.reports.problems import Problem, object_problems
+from pytest_k8sha.reports.problems.combining import combine_problems
 
 if TYPE_CHECKING:
     from datetime import date
@@ -64,7 +65,7 @@ def apply(
     uids = {cluster.name: cluster.uids for cluster in model.clusters}
     applicable = [rule for rule in rules if not rule.uid or uids.get(rule.cluster) == (rule.uid,)]
     # A copy, so that the model caches no totals yet.
-    every = problems(replace(model))
+    every = object_problems(replace(model))
 
     used: set[int] = set()
     by_result = _match(model, applicable, every, today)
@@ -74,7 +75,7 @@ def apply(
             used.update(id(rule) for rule in subject.matches)
 
     accepted = {offender.id for offender, _ in outcome.accepted}
-    for problem in every:
+    for problem in combine_problems(every, model):
         if not problem.omitted and all(offender.id in accepted for offender in problem.findings):
             outcome.problems += 1
             outcome.suggestions += problem.suggestion

@@ -108,7 +108,7 @@ class Plan:
 
 def plan(problems: Iterable[Problem], model: ReportModel, context: str = "") -> Plan:
     """Returns the plan for problems, in their order. ``context`` replaces the context that the run used."""
-    problems = list(problems)
+    problems = [part for problem in problems for part in problem.to_fix]
     result = Plan(decisions=[problem for problem in problems if problem.fix is None])
     # The changes that are planned for each object, each with the number of its step.
     earlier: dict[tuple[str, ...], list[tuple[Change, int]]] = {}

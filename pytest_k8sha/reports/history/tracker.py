@@ -17,7 +17,7 @@ from pytest_k8sha.reports.findings import Offender, foreign_clusters, index
 from pytest_k8sha.reports.findings import match as match_findings
 from pytest_k8sha.reports.history.reevaluation import Reevaluation
 from pytest_k8sha.reports.model import ReportModel, severity_rank
-from pytest_k8sha.reports.problems import Problem, problems, symptoms
+from pytest_k8sha.reports.problems import Problem, object_problems, symptoms
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.comparison.coverage import Coverage
@@ -377,7 +377,7 @@ class Tracker:
 def _read_night(model: ReportModel, time: datetime) -> _Tonight:
     """Indexes the problems and findings of a night by the identity of their cluster."""
     evaluation = Reevaluation(model)
-    current = {(evaluation.identities.get(p.cluster, ""), p.id): p for p in problems(model)}
+    current = {(evaluation.identities.get(p.cluster, ""), p.id): p for p in object_problems(model)}
 
     listed = []
     for (uid, _), problem in current.items():

@@ -10,7 +10,7 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.reports.findings import Offender, offenders
 from pytest_k8sha.reports.model import Finding, ReportModel, Result
-from pytest_k8sha.reports.problems import Consequence, TodoItem, problems, todo_list
+from pytest_k8sha.reports.problems import Consequence, TodoItem, object_problems, todo_list
 from pytest_k8sha.reports.problems.cause_table import cause_table
 from pytest_k8sha.rules.catalogue import Cause
 from pytest_k8sha.rules.check_index import installed_checks
@@ -98,7 +98,7 @@ def classify(result: LintResult, rules: Sequence[Rule]) -> None:
     """Gives each finding its id and cause, decides whether that of a check is broken, and moves the accepted ones."""
     model, ordered = report_of(result.findings)
     expired, unknown_causes = _apply_exceptions(model, rules)
-    causes = {o.id: problem.cause for problem in problems(model) for o in problem.findings}
+    causes = {o.id: problem.cause for problem in object_problems(model) for o in problem.findings}
 
     classified = {}
     for finding, offender in zip(ordered, offenders(model), strict=True):
@@ -151,7 +151,7 @@ def ranked(findings: Iterable[LintFinding]) -> list[tuple[TodoItem, list[LintFin
     by_id = grouped((finding.id, finding) for finding in ordered)
 
     entries = []
-    for item in todo_list(problems(model)):
+    for item in todo_list(object_problems(model)):
         members = []
         for problem in item.problems:
             for offender in problem.findings:

@@ -18,7 +18,8 @@ from pytest_k8sha.reports.comparison import hidden_findings
 from pytest_k8sha.reports.comparison.compare import by_key, continued, coverage_of
 from pytest_k8sha.reports.comparison.hidden_findings import OpenFinding
 from pytest_k8sha.reports.findings import Offender, index, match, offenders
-from pytest_k8sha.reports.problems import Problem, problems, symptoms
+from pytest_k8sha.reports.problems import Problem, object_problems, symptoms
+from pytest_k8sha.reports.problems.combining import combine_problems
 from pytest_k8sha.reports.threshold import is_open, unproved
 
 if TYPE_CHECKING:
@@ -53,6 +54,8 @@ class ClusterBaseline(BaseModel):
     """The ids of the findings that belong to suggestions."""
     hidden: list[str] = []
     """The ids of the findings that the last night could not check again for lack of data."""
+    combined_ids: dict[str, str] = {}
+    """For each of the problems that was listed as a part of another one, the id of that. Only for counting."""
 
 
 class Baseline(BaseModel):
@@ -190,7 +193,7 @@ def _compare_findings(outcome: Changes, model: ReportModel, before: ClusterBasel
     current = index(offenders(model))
     upgraded = before.version not in {"", model.runs[0].tool_version}
     since, absent = _continued(current, before, upgraded=upgraded)
-    tonight = problems(model)
+    tonight = object_problems(model)
     since = symptoms.first_seen(tonight, before.findings) | since
 
     for id_, offender in current.items():
@@ -215,9 +218,22 @@ def _compare_findings(outcome: Changes, model: ReportModel, before: ClusterBasel
     baseline.accepted = [replace(o, fix=None) for o in current.values() if o.accepted and o.targets]
     ids = before.problem_ids | problem_ids(tonight)
     baseline.problem_ids = {o.id: ids[o.id] for o in baseline.findings if o.id in ids}
+    baseline.combined_ids = _combined_ids(combine_problems(tonight, model), baseline, before)
     _compare_suggestions(outcome, tonight, before)
     if not model.missing:  # a lost cluster fails the night by itself
         _find_hidden(outcome, model, before, not_checked)
+
+
+def _combined_ids(
+    tonight: list[Problem], baseline: ClusterBaseline, before: ClusterBaseline
+) -> dict[str, str]:
+    """Maps the id of each part to that of its problem. A part that was not checked again stays where it was."""
+    still_open = set(baseline.problem_ids.values())
+    ids = {part: whole for part, whole in before.combined_ids.items() if part in still_open}
+    for problem in tonight:
+        ids.pop(problem.id, None)
+        ids.update((part.id, problem.id) for part in problem.parts)
+    return ids
 
 
 def _find_hidden(

@@ -21,7 +21,7 @@ from pytest_k8sha.reports.findings import (
 from pytest_k8sha.reports.labels import listed, plural
 from pytest_k8sha.reports.model import SEVERITIES
 from pytest_k8sha.reports.nightly import forecasts
-from pytest_k8sha.reports.nightly.baseline import problem_ids
+from pytest_k8sha.reports.nightly.baseline import ClusterBaseline, problem_ids
 from pytest_k8sha.reports.not_checked.missing_rights import missing_right, open_question
 from pytest_k8sha.reports.problems import Problem, TodoItem, problems, todo_list
 from pytest_k8sha.reports.recovery.table import recovery_table
@@ -456,6 +456,16 @@ def _has_earlier(outcome: NightOutcome) -> bool:
     return any(outcome.night.baseline.of(cluster).night for cluster in outcome.changes)
 
 
+def _listed_ids(before: ClusterBaseline, now: ClusterBaseline) -> dict[str, str]:
+    """Maps each earlier finding to the problem under which its object is listed tonight, or else was listed last."""
+    remaining = set(now.problem_ids.values())
+    ids = {}
+    for finding, part in before.problem_ids.items():
+        baseline = now if part in remaining or part in now.combined_ids else before
+        ids[finding] = baseline.combined_ids.get(part, part)
+    return ids
+
+
 def _totals(outcome: NightOutcome, team: str = "") -> str:
     """Counts the problems of earlier nights, without suggestions. One is resolved when none of its findings is left."""
     if not _has_earlier(outcome):
@@ -469,7 +479,7 @@ def _totals(outcome: NightOutcome, team: str = "") -> str:
     new_ids = {offender.id for _, offender in outcome.new_of()}
     for cluster, change in outcome.changes.items():
         before = outcome.night.baseline.of(cluster)
-        problem_of |= before.problem_ids
+        problem_of |= _listed_ids(before, change.baseline)
 
         left_out = new_ids.union(change.baseline.suggestions)
         earlier += [o for o in outcome.unresolved(cluster) if o.id not in left_out]

@@ -22,7 +22,7 @@ from pytest_k8sha.reports.findings import Offender, offenders
 from pytest_k8sha.reports.model import SEVERITIES, severity_rank
 from pytest_k8sha.reports.ownership.owners import UNKNOWN
 from pytest_k8sha.reports.ownership.teams import team_names
-from pytest_k8sha.reports.problems import problems
+from pytest_k8sha.reports.problems import object_problems
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.nightly.outcome import NightOutcome
@@ -131,7 +131,7 @@ def _team_samples(
     open_ids = {problem_of.get(o.id, o.id) for o in unresolved if o.id not in suggestions}
     suggestion_ids = labels.keys() - open_ids
     new_ids = {problem_of.get(o.id, o.id) for o in (*changes.new, *changes.escalated)} & open_ids
-    for problem in problems(model):
+    for problem in object_problems(model):
         labels[problem.id] = problem.team or UNKNOWN, problem.severity
 
     teams = set(team_names(model))

@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, replace
 from enum import Enum, auto
 from functools import cached_property
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pytest_k8sha.clusters.dependencies.graph import ALLOW_POLICY, DependencyMap, parts_of
 from pytest_k8sha.core.model import EXCEPT_TENANT, PLATFORM, UNASSIGNED, ObjectRef, Verdict
@@ -27,6 +27,9 @@ from pytest_k8sha.reports.ownership.owners import Owners, namespace_of, namespac
 from pytest_k8sha.reports.recovery.team_rows import TeamRows
 from pytest_k8sha.reports.whatif import rows as whatif
 from pytest_k8sha.rules.judge import Judge
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.finding import RootCause
 
 HIDDEN = "[not shown]"
 """Replaces the name of another team, or of one of its namespaces or objects."""
@@ -248,6 +251,10 @@ class Scope:
         elif finding.no_fix_reason:
             finding = replace(finding, no_fix_reason=self.mask(finding.no_fix_reason))
 
+        if finding.title or finding.caused_by:
+            root = self._masked_root_cause(finding.caused_by)
+            finding = replace(finding, title=self.mask(finding.title), caused_by=root)
+
         if finding.related:
             related = tuple(ref for ref in finding.related if self._may_show(ref, finding))
             finding = replace(finding, related=related)
@@ -263,6 +270,12 @@ class Scope:
 
         observed, cause, remedy = map(self.mask, (finding.seen, finding.cause, finding.remedy))
         return replace(finding, seen=observed, cause=cause, remedy=remedy)
+
+    def _masked_root_cause(self, root: RootCause | None) -> RootCause | None:
+        """Masks the texts of a root cause. None if its object belongs to another team."""
+        if root is None or (root.object and self.other_names & _names_of([root.object])):
+            return None
+        return replace(root, title=self.mask(root.title), remedy=self.mask(root.remedy))
 
     def _with_masked_subject(self, finding: Finding, suite: str) -> Finding:
         """Masks a finding that did not fail. The subject of a failure stays, because it identifies the finding."""

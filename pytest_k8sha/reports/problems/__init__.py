@@ -1,10 +1,18 @@
 """Groups the findings of a report into problems, and orders those as a to-do list.
 
-Start with `model`, then `grouping`.
+Start with `model`, then `grouping` and `combining`.
 """
 
-from pytest_k8sha.reports.problems.grouping import problems
+from pytest_k8sha.reports.problems.grouping import object_problems, problems
 from pytest_k8sha.reports.problems.model import Consequence, Problem, TodoItem
-from pytest_k8sha.reports.problems.ranking import todo_list
+from pytest_k8sha.reports.problems.ranking import first_entries, todo_list
 
-__all__ = ["Consequence", "Problem", "TodoItem", "problems", "todo_list"]
+__all__ = [
+    "Consequence",
+    "Problem",
+    "TodoItem",
+    "first_entries",
+    "object_problems",
+    "problems",
+    "todo_list",
+]

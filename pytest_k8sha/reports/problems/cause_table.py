@@ -82,6 +82,9 @@ class Cause(NamedTuple):
     certain_codes: tuple[str, ...] = ()
     remedy_with: dict[str, str] = {}  # noqa: RUF012
     entry_ids: dict[str, str] = {}  # noqa: RUF012
+    loses_data: bool = False
+    needs_several_nodes: bool = False
+    same_change: bool = False
 
     def takes_title_of(self, symptom: Cause) -> bool:
         """Whether a problem with this symptom has the symptom's own title, and so its remedy and its entry."""

@@ -1,12 +1,13 @@
 """Groups findings by object and cause.
 
-A Deployment with one replica can fail several checks, and is one problem. It takes four steps to get there:
+A Deployment with one replica can fail several checks, and is one problem. It takes five steps to get there:
 
 1. `classification` gives each failed finding an object and a cause.
 2. Findings with the same cluster, object and cause form a group. Those of a fault search also have the same call.
 3. A group absorbs those groups of its object that are its symptoms. What the cluster reports itself joins the
    group that explains it (`joining`). Each group that remains becomes a problem.
 4. `evidence` tells suggestions from problems, `rating` decides how urgent each is, and `ranking` orders them.
+5. `combining` makes one problem of those that one action removes, whatever their objects.
 """
 
 from __future__ import annotations
@@ -30,6 +31,7 @@ from pytest_k8sha.reports.problems.cause_table import (
     cause_table,
 )
 from pytest_k8sha.reports.problems.classification import ClassifiedFinding, classify
+from pytest_k8sha.reports.problems.combining import combine_problems
 from pytest_k8sha.reports.problems.evidence import Evidence, is_harmless
 from pytest_k8sha.reports.problems.model import Consequence, Problem
 from pytest_k8sha.reports.problems.ranking import urgency
@@ -67,6 +69,13 @@ _ByObject = dict[tuple[str, str], dict[str, _Group]]
 def problems(model: ReportModel) -> list[Problem]:
     """Returns all problems, most urgent first, and then all suggestions. Accepted ones are included. Each failed
     finding is in exactly one."""
+    return combine_problems(object_problems(model), model)
+
+
+@garbage_collection.paused()
+def object_problems(model: ReportModel) -> list[Problem]:
+    """Like `problems`, but with a problem for each object and cause. Use these for whatever outlasts a run, such as
+    an exception or a baseline: their ids do not depend on root causes."""
     by_object = _group(model)
     order = {name: index for index, name in enumerate(cause_table().causes)}
     omitted = _count_omitted(model)
@@ -190,6 +199,7 @@ def _problem(root: _Group, omitted: dict[int, int]) -> Problem:
     The first problem of a result takes that result's entry out of ``omitted``, so that it is counted once.
     """
     cause = root.cause
+    root.members.sort(key=partial(_gravest_first, cause))
     _, lead, result = root.members[0]
     groups = list(root.with_symptoms())
     members = [member for group in groups for member in group.members]
@@ -198,15 +208,17 @@ def _problem(root: _Group, omitted: dict[int, int]) -> Problem:
 
     variant, consequence = _variant(groups, findings, is_complete=not omitted_count)
     subject = ObjectRef.for_name(lead.call) if lead.call else root.ref
-    text = title(cause.title_with.get(variant, cause.title), [subject])
-    if cause.name.startswith(FALLBACK_PREFIX):
+    template = _specific_title(groups, variant)
+    text = title(template or cause.title_with.get(variant, cause.title), [subject])
+    if cause.name.startswith(FALLBACK_PREFIX) and not template:
         text += _observation(lead.seen, SEEN_IN_TITLE)
 
     remedy = _specific_remedy(_group_in_title(groups, variant))
     quoted = _quoted_finding(groups)
     if quoted:
-        # It replaces the general reason that a title gives after a colon.
-        text = text.partition(": ")[0] + _observation(quoted.cause, QUOTED_IN_TITLE)
+        if not (template and quoted.title):
+            # It replaces the general reason that a title gives after a colon.
+            text = text.partition(": ")[0] + _observation(quoted.cause, QUOTED_IN_TITLE)
         if quoted.variant == joining.EXPLAINED:
             remedy = quoted.remedy
 
@@ -235,7 +247,25 @@ def _problem(root: _Group, omitted: dict[int, int]) -> Problem:
         variant=variant,
         call=lead.call,
         replay=lead.replay,
+        template=template,
     )
+
+
+def _gravest_first(cause: Cause, member: ClassifiedFinding) -> tuple[bool, ...]:
+    """Sorts the finding that leads a problem to the front. Equally grave ones keep their `_evidence_order`."""
+    finding = member.finding
+    # That etcd loses its quorum says more than that a Deployment then gets no new pod.
+    is_effect = cause.object == "cluster" and bool(finding.namespace)
+    is_hygiene = _fits_variant(finding, cause.variants.get("hygiene", ()))
+    return finding.suggestion, is_hygiene, not finding.title, is_effect
+
+
+def _specific_title(groups: list[_Group], variant: str) -> str:
+    """Returns the title that a finding gives its problem. Empty if there is none, or if a symptom goes beyond it."""
+    group = _group_in_title(groups, variant)
+    if any(symptom is not group and symptom.cause.name == variant for symptom in groups):
+        return ""
+    return next((member.finding.title for member in group.members if member.finding.title), "")
 
 
 def _variant(

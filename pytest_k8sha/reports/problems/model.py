@@ -1,4 +1,4 @@
-"""A problem is one object with one cause. An entry of the to-do list has the problems that are alike."""
+"""A problem is one thing to do. An entry of the to-do list has the problems that are alike."""
 
 from __future__ import annotations
 
@@ -37,12 +37,37 @@ _LABELS = {
     Consequence.DEPENDENCY: "fails when a dependency fails",
     Consequence.HYGIENE: "hygiene",
 }
+
+
+class Section(IntEnum):
+    """The sections of the to-do list, in their order."""
+
+    BROKEN = 1
+    RUNNING_OUT = 2
+    DATA = 3
+    EXPOSED = 4
+    NEXT_FAILURE = 5
+    DEPENDENCY = 6
+    MINOR = 7
+    SUGGESTIONS = 8
+
+
+_HEADINGS = {
+    Section.BROKEN: Consequence.BROKEN.label,
+    Section.RUNNING_OUT: "running out",
+    Section.DATA: "data that would be lost for good",
+    Section.EXPOSED: Consequence.EXPOSED.label,
+    Section.NEXT_FAILURE: "stops at the next failure, drain or update",
+    Section.DEPENDENCY: Consequence.DEPENDENCY.label,
+    Section.MINOR: "minor",
+    Section.SUGGESTIONS: "suggestions",
+}
 _USAGE_CHECKS = ("AVL-USE-", "AVL-WIF-005")
 
 
 @dataclass(frozen=True)
 class Problem:
-    """One object of one cluster with one cause, and the findings that follow from it."""
+    """One object of one cluster with one cause, and the findings that follow from it, also about other objects."""
 
     id: str
     """Eight hexadecimal digits that identify the problem across runs: a hash of cluster, object, cause and call."""
@@ -89,11 +114,44 @@ class Problem:
     replay: str = ""
     """For a problem of a fault search, the command that shows it again."""
     parts: tuple[Problem, ...] = field(default=(), compare=False)
-    """If it is the problem of a root cause: the problems of single objects that it combines, the gravest first."""
+    """The problems of single objects that it combines, the gravest first. Empty if it is such a problem itself."""
+    is_root_cause: bool = False
+    """Whether its object causes its parts, so that its remedy replaces theirs."""
+    loses_data: bool = False
+    """Whether data would be lost for good."""
+    template: str = ""
+    """The title that one of its findings gives, before the object is filled in. Empty for the title of its cause."""
+
+    @property
+    def to_fix(self) -> tuple[Problem, ...]:
+        """The problems whose patches or remedies resolve it. Those of objects that are only affected do not."""
+        parts = [part for part in self.parts if not part.accepted] or list(self.parts)
+        if self.is_root_cause:
+            parts = [p for p in parts if p.fix and (p.object, p.cause) == (self.object, self.cause)]
+        return tuple(parts) or (self,)
+
+    @property
+    def section(self) -> Section:
+        if self.suggestion:
+            return Section.SUGGESTIONS
+        if self.minor:
+            return Section.MINOR
+        if self.consequence is Consequence.BROKEN:
+            return Section.RUNNING_OUT if self.is_running_out else Section.BROKEN
+        if self.loses_data:
+            return Section.DATA
+        if self.consequence is Consequence.EXPOSED:
+            return Section.EXPOSED
+        if self.consequence is Consequence.DEPENDENCY:
+            return Section.DEPENDENCY
+        return Section.NEXT_FAILURE
 
     @property
     def affected(self) -> tuple[Problem, ...]:
-        """The gravest part for each object other than its own. Accepted parts are left out while others are open."""
+        """For a root cause, the gravest part of each other object. Accepted ones are left out while any is open."""
+        if not self.is_root_cause:
+            return ()
+
         open_parts = [part for part in self.parts if not part.accepted]
         by_object: dict[str, Problem] = {}
         for part in open_parts or self.parts:
@@ -175,11 +233,7 @@ class TodoItem:
     @property
     def heading(self) -> str:
         """The heading under which the terminal lists it."""
-        if self.suggestion:
-            return "suggestions"
-        if self.problems[0].purpose:
-            return "DNS, entry points and databases"
-        return "minor" if self.minor else self.label
+        return _HEADINGS[self.problems[0].section]
 
     @property
     def label(self) -> str:

@@ -15,9 +15,18 @@ if TYPE_CHECKING:
 
 
 def matching(reference: str, problems: Iterable[Problem]) -> list[Problem]:
-    """Returns the problems with this id, cause or entry, or with a finding of this id or check. Case is ignored."""
+    """Returns the problems with this id, cause or entry, or with a finding of this id or check. Case is ignored.
+
+    Of a combined problem that the reference does not name, it returns the parts that match.
+    """
     wanted = reference.lower()
-    return [problem for problem in problems if wanted in map(str.lower, _names(problem))]
+    matches = []
+    for problem in problems:
+        if wanted in map(str.lower, _names(problem)):
+            matches.append(problem)
+        else:
+            matches += matching(reference, problem.parts)
+    return matches
 
 
 def requested_checks(model: ReportModel) -> set[str]:
@@ -48,6 +57,7 @@ def unknown(
 def _suggestions(text: str, problems: Sequence[Problem], checks: Iterable[str]) -> list[str]:
     """Returns the names that contain a text, then similar names, then the problems whose object contains it."""
     names = {check.lower(): check for check in checks}
+    problems = [each for problem in problems for each in (problem, *problem.parts)]
     for problem in problems:
         names.update((name.lower(), name) for name in _names(problem))
 
@@ -64,6 +74,9 @@ def _names(problem: Problem) -> set[str]:
     """Returns every name by which a command can refer to a problem."""
     entries = (".".join(problem.entry[:length]) for length in (2, 3))
     key = entry_key(problem)
+    if problem.parts:
+        return {problem.id, problem.cause, str(key), key.cause}
+
     return {
         problem.id,
         problem.cause,

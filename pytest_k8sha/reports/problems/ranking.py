@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Sequence
 
 from pytest_k8sha.core.grouping import grouped
@@ -12,10 +13,23 @@ from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.model import severity_rank
 from pytest_k8sha.reports.problems.cause_table import SEARCH_CAUSES, Cause, cause_named
 from pytest_k8sha.reports.problems.entry_ids import entry_ids, entry_key
-from pytest_k8sha.reports.problems.model import Consequence, Problem, TodoItem
+from pytest_k8sha.reports.problems.model import Consequence, Problem, Section, TodoItem
 from pytest_k8sha.reports.problems.titles import omission, title
 
 _PURPOSES = [*Purpose, None]
+_DOWN = {"no-ready-replica", "node-not-ready", "api-unavailable"}
+"""The cause codes of what is down altogether, and not only degraded."""
+_FACTS = 2
+"""The most facts that the title of an entry states."""
+_RESERVED = {
+    Section.BROKEN: 4,
+    Section.RUNNING_OUT: 1,
+    Section.DATA: 2,
+    Section.EXPOSED: 2,
+    Section.NEXT_FAILURE: 2,
+    Section.DEPENDENCY: 1,
+}
+"""How many entries of each section a short list has before it gets further ones of any section."""
 _OUTAGES = {
     Purpose.DNS: "no pod can resolve names",
     Purpose.ENTRY_POINT: "requests from outside the cluster fail",
@@ -38,60 +52,135 @@ def todo_list(selected: Iterable[Problem]) -> list[TodoItem]:
     return entries
 
 
+def first_entries(entries: Sequence[TodoItem], limit: int) -> list[TodoItem]:
+    """Selects the entries for a short list, in their order. Many entries of one section do not displace the others."""
+    counts: Counter[Section] = Counter()
+    turns = []
+    for index, entry in enumerate(entries):
+        section = entry.problems[0].section
+        turns.append((_turn(section, counts[section]), index))
+        counts[section] += 1
+
+    selected = sorted(index for _, index in sorted(turns)[:limit])
+    return [entries[index] for index in selected]
+
+
+def _turn(section: Section, position: int) -> tuple[int, float]:
+    """Returns when the entry at a position of its section gets a place in a short list. The lowest comes first."""
+    if section not in _RESERVED:
+        return 3, 0
+    if position < _RESERVED[section]:
+        return 0, position / _RESERVED[section]
+    if section is Section.BROKEN:
+        return 1, 0
+
+    # This section has the most varied risks: replicas, placement, capacity and drains.
+    return 2, position / 2 if section is Section.NEXT_FAILURE else position
+
+
 def urgency(problem: Problem) -> tuple[tuple[int, ...], int, str, str, str]:
     """The sort key of a problem."""
     return _rank(problem), -len(problem.findings), problem.object, problem.cluster, problem.cause
 
 
 def _rank(problem: Problem) -> tuple[int, ...]:
-    """Returns the urgency of a problem as a sort key.
-
-    First come the problems that stop DNS, an entry point or a database, then the other urgent ones, the minor ones,
-    the suggestions, and those about add-ons. Within each of these tiers the consequence decides, then whether a
-    rehearsal showed the outage, the severity, whether the whole cluster is affected, and the number of dependents.
-    """
+    """Returns the urgency of a problem as a sort key: its section, and then how much it stops."""
     if problem.add_on:
-        return (len(_PURPOSES) + 2,)
+        return (Section.SUGGESTIONS + 1,)
 
     cause = cause_named(problem.cause)
-    is_local = not (cause and (cause.cluster_wide or cause.object == "cluster"))
+    is_cluster_wide = bool(cause and (cause.cluster_wide or cause.object == "cluster"))
     stays_down = any(
         f.check.startswith(REHEARSALS) and f.code != "replicas-colocated" for f in problem.findings
     )
-    tier = _PURPOSES.index(problem.purpose) + problem.minor + problem.suggestion
+    section = problem.section
+    affected = len(problem.affected)
     return (
-        tier,
+        section,
+        _reach(problem, section),
+        affected < 2,
         problem.consequence,
-        problem.is_running_out,
         not stays_down,
         -severity_rank(problem.severity),
-        is_local,
-        -len(problem.dependents),
+        not is_cluster_wide,
+        -len(problem.dependents) - affected,
     )
+
+
+def _reach(problem: Problem, section: Section) -> int:
+    """Orders the problems of one section by what they stop. The lowest is the gravest."""
+    if section is Section.DATA:
+        # Data that nobody gave a volume is more often expendable than data without a backup.
+        return int(problem.purpose is Purpose.EPHEMERAL_DATABASE)
+
+    codes = {finding.code.partition(":")[0] for finding in problem.findings if not finding.accepted}
+    reach = _PURPOSES.index(problem.purpose)
+    if section is Section.BROKEN and not codes.isdisjoint(_DOWN):
+        return reach - len(_PURPOSES)
+    if problem.cause == "single-node" or "control-plane" in codes:
+        return -1
+    return reach
 
 
 def _entry(name: str, group: Sequence[Problem]) -> TodoItem:
     """Returns the entry for problems that are alike. ``name`` becomes its id."""
     first = group[0]
     cause = cause_named(first.cause)
+    named = [part for problem in group for part in _named_in_title(problem)]
+    named.sort(key=_rank)
 
-    text = _shared_title(group, cause) if len(group) > 1 else first.title
+    text = shared_title(named)
     event = cause.stops.get(first.variant) if cause else None
-    if first.purpose and event:
+    if first.purpose and event and not (first.is_root_cause or first.template):
         text += f": {_OUTAGES[first.purpose]} {event}"
     if not first.minor:
-        text += _dependents_clause(group)
-
-    remedy = first.remedy
-    if any(problem.remedy != remedy for problem in group):
-        remedy = cause.remedy_with.get(first.variant, cause.remedy) if cause else ""
-    return TodoItem(first.cause, text, remedy, tuple(group), name)
+        text += _dependents_clause(named)
+    return TodoItem(first.cause, text, shared_remedy(named), tuple(group), name)
 
 
-def _shared_title(group: Sequence[Problem], cause: Cause | None) -> str:
-    """Returns the title for several problems: it names the first objects, and counts the others."""
+def _named_in_title(problem: Problem) -> Sequence[Problem]:
+    """Returns the parts of a problem that is the same change to many objects, and otherwise the problem."""
+    if problem.is_root_cause or any(part.object == problem.object for part in problem.parts):
+        return [problem]
+    return problem.parts or [problem]
+
+
+def shared_remedy(group: Sequence[Problem]) -> str:
+    """Returns a remedy that applies to all problems of an entry. Empty if there is none."""
     first = group[0]
-    template = cause.title_with.get(first.variant, cause.title) if cause else ""
+    if all(problem.remedy == first.remedy for problem in group):
+        return first.remedy
+
+    cause = cause_named(first.cause)
+    if cause is None or first.is_root_cause:
+        return ""
+    return cause.remedy_with.get(first.variant, cause.remedy)
+
+
+def shared_title(group: Sequence[Problem]) -> str:
+    """Returns the title for the problems of an entry. A specific fact is stated only of the objects that have it."""
+    if len(group) == 1:
+        return group[0].title
+
+    if not (group[0].is_root_cause or group[0].template):
+        return _title_of_all(group, cause_named(group[0].cause))
+
+    by_fact = grouped((problem.template or problem.title, problem) for problem in group)
+    stated = list(by_fact.values())[:_FACTS]
+    facts = []
+    for alike in stated:
+        facts.append(_title_of_all(alike, None) if alike[0].template else alike[0].title)
+
+    others = len(group) - sum(map(len, stated))
+    if others:
+        facts.append(f"and {others:,} more like these")
+    return "; ".join(facts)
+
+
+def _title_of_all(group: Sequence[Problem], cause: Cause | None) -> str:
+    """Returns the title of the first problem for all of them: it names the first objects, and counts the others."""
+    first = group[0]
+    template = cause.title_with.get(first.variant, cause.title) if cause else first.template
     # A user's own check may declare a cause with the same name as one of a fault search.
     if not template or (cause in SEARCH_CAUSES.values() and not first.call):
         template = f"{{object}} {{fails|fail}} {first.checks[0]}"

@@ -17,6 +17,8 @@ if TYPE_CHECKING:
 
 _BRIEF_OUTAGES = {"", "autoscaler"}
 """The variants of a single replica whose pod can be replaced on another node."""
+_SLOW_RECOVERY = ("RST-BIA-", "RST-CLU-001", "RST-CLU-003", "RST-WFL-")
+"""The restore checks whose failures cost time, and no data."""
 
 
 class Rating:
@@ -89,10 +91,12 @@ class Rating:
         if _is_minor(problem, cause):
             return replace(problem, minor=True)
 
+        purpose = cause.purpose or self._purposes.get((problem.cluster, problem.object))
+        if _loses_data(problem, cause, purpose):
+            problem = replace(problem, loses_data=True)
+
         if cause.never_minor or cause.cluster_wide or problem.consequence is Consequence.EXPOSED:
             return problem
-
-        purpose = cause.purpose or self._purposes.get((problem.cluster, problem.object))
         return replace(problem, purpose=purpose)
 
     def _is_summarized(self, suggestion: Problem) -> bool:
@@ -110,13 +114,22 @@ class Rating:
         return problem.team == PLATFORM and owners.teams.get(problem.namespace) == PLATFORM
 
 
+def _loses_data(problem: Problem, cause: Cause, purpose: Purpose | None) -> bool:
+    if cause.name == "single-replica":
+        return purpose is Purpose.EPHEMERAL_DATABASE
+
+    check = problem.findings[0].check
+    is_about_backups = check.startswith("RST-") and not check.startswith(_SLOW_RECOVERY)
+    return cause.loses_data or (is_about_backups and problem.consequence is Consequence.LOSS)
+
+
 def _is_minor(problem: Problem, cause: Cause) -> bool:
     """Whether a problem can wait. Hygiene always can, and what is broken or exposed never can."""
     if problem.consequence is Consequence.HYGIENE:
         return True
     if problem.consequence in {Consequence.BROKEN, Consequence.EXPOSED}:
         return False
-    if cause.cluster_wide or cause.never_minor:
+    if cause.cluster_wide or cause.never_minor or cause.loses_data:
         return False
     return 0 < severity_rank(problem.severity) < Severity.HIGH
 

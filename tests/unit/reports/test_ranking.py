@@ -46,7 +46,7 @@ def listed(*results):
     }
 
 
-def test_dns_entry_points_and_databases_come_before_exposures_and_other_outages():
+def test_dns_entry_points_and_databases_come_after_exposures_and_before_other_outages():
     entries = listed(
         single(
             of("Deployment shop/web", "single-replica"),
@@ -58,10 +58,10 @@ def test_dns_entry_points_and_databases_come_before_exposures_and_other_outages(
         failed("AVL-DNS-001", finding("Service kube-system/kube-dns", "too-few-ready-pods:1")),
     )
     assert list(entries) == [
+        "no-pod-security",
         "single-dns-pod",
         "single-replica.node-drain",
         "single-replica.keeps-data",
-        "no-pod-security",
         "no-graceful-shutdown",
     ]
 
