@@ -79,6 +79,11 @@ def check_status(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     or keeps being killed, a failed run, a Pending claim, an unhealthy node, and an autoscaler at its maximum.
     [What is broken now](problems.md#what-is-broken-now) has the thresholds.
 
+    A node is named as the cause of restarts if it is low on memory or has evicted two pods in 30 days, three
+    workloads keep restarting only there, and that is three times as common as on other nodes. A container that is
+    down, crashes at its start or reaches its own memory limit does not count. Outside a crash loop, exit code 0
+    counts only if the container ends when its liveness or startup probe would give up.
+
     A condition of an unknown type counts only if its name or reason shows a failure. A custom resource is not
     reported while its owner, of the same operator, is ready. A failed run without a schedule counts for a week,
     unless it has an owner or a generated name. The reports of scanners, leases, endpoints and
