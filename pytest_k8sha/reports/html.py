@@ -23,6 +23,8 @@ from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.reports import copies, labels, searches
+from pytest_k8sha.reports.answers import text as answers_text
+from pytest_k8sha.reports.answers.questions import is_nothing_broken, run_answers
 from pytest_k8sha.reports.dependencies import drawing
 from pytest_k8sha.reports.dependencies import text as map_text
 from pytest_k8sha.reports.dependencies.unobserved import unobserved
@@ -40,6 +42,7 @@ from pytest_k8sha.reports.model import (
     together,
 )
 from pytest_k8sha.reports.not_checked import prerequisites, skipped
+from pytest_k8sha.reports.overview.affected import affected_names
 from pytest_k8sha.reports.problems import Problem, problems, todo_list
 from pytest_k8sha.reports.problems.problem_headline import problem_headline
 from pytest_k8sha.reports.recovery import text as recovery_text
@@ -165,7 +168,7 @@ def render(
 
     template = _environment().get_template("report.html.j2")
     return template.render(
-        _overview(model, comparison, todo.every),
+        _overview(model, comparison, todo.ranked),
         **_assets(),
         todo=todo,
         problem_data=Markup(todo.data),  # noqa: S704 - JSON without "<"
@@ -210,8 +213,13 @@ def _overview(
     model: ReportModel, comparison: Comparison | None, every: list[Problem]
 ) -> dict[str, Any]:
     """Returns the template variables that the page and the printable summary share."""
+    answers = run_answers(model, every)
+    is_healthy = bool(answers) and is_nothing_broken(model, every)
     return {
         "model": model,
+        "run_answers": answers,
+        "nothing_broken": answers_text.NOTHING_BROKEN if is_healthy else "",
+        "affected_names": affected_names,
         "headline": problem_headline(model, every),
         "not_checked": prerequisites.summary(model),
         "comparison": comparison,

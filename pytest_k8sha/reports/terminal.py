@@ -1,4 +1,4 @@
-"""The result of a run in the terminal: a heading, notices, the top problems with their fixes, and a short footer.
+"""The result of a run in the terminal: the four answers, the top problems with their fixes, notices and a footer.
 
 The modules of `reports.overview` describe each part in several lengths, each with a priority. `screen.fit` then gives
 out the rows by priority, so that a small terminal loses the explanations before it loses a problem or a warning.
@@ -16,6 +16,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.text import one_line
 from pytest_k8sha.reports import copies, summary
+from pytest_k8sha.reports.answers import text as answers_text
+from pytest_k8sha.reports.answers.questions import is_nothing_broken, run_answers
 from pytest_k8sha.reports.fixes.fix_plan import can_be_printed
 from pytest_k8sha.reports.labels import headline, judged, judged_on, plural
 from pytest_k8sha.reports.not_checked import gaps
@@ -42,6 +44,7 @@ from pytest_k8sha.reports.totals import Totals
 from pytest_k8sha.reports.whatif import answer, answer_text
 
 if TYPE_CHECKING:
+    from pytest_k8sha.reports.answers.model import RunAnswers
     from pytest_k8sha.reports.exceptions import Exceptions
     from pytest_k8sha.reports.model import ReportModel
 
@@ -117,7 +120,7 @@ class Overview:
             shown.pop()
 
     def list_lines(self) -> list[str]:
-        """Returns the heading, the notices and the entries. They can be printed before the patches are rehearsed."""
+        """Returns the answers, the entries and the notices. They can be printed before the patches are rehearsed."""
         parts = self._list(self._shown())
         if self._is_whatif:
             return fit(parts, ROWS - OTHER_ROWS - rows(self.footer_lines()))
@@ -154,6 +157,7 @@ class Overview:
         last += self.closing
 
         lines = releases.lines(model)
+        lines += _longest(self._opening())
         lines += map(one_line, outcome)
         lines += _longest(answer_text.parts(model, ESSENTIAL, self.arguments))
         lines += _longest(self._entries().parts(self._items))
@@ -178,6 +182,10 @@ class Overview:
     @cached_property
     def _items(self) -> list[TodoItem]:
         return todo_list(self._problems)
+
+    @cached_property
+    def _run_answers(self) -> RunAnswers:
+        return run_answers(self.model, self._problems)
 
     @cached_property
     def _recovery(self) -> list[ScreenSection]:
@@ -225,18 +233,36 @@ class Overview:
         # In a whole run with problems, the footer's count is enough for a check that could not decide.
         only_errors = bool(shown) and not requested_checks(self.model)
         incomplete = ScreenSection([(ESSENTIAL, self._footer(shown).lines_above_list())])
+        if self._run_answers:
+            return [*self._list_with_answers(shown), incomplete]
+
         parts = [*self._heading(), incomplete, *self._notices(only_errors=only_errors)]
-        parts += self._missing_backup_tool(shown)
         parts += self._recovery
         if shown:
             parts.append(ScreenSection([(EXPLANATION, [""])]))
         return [*parts, *self._entries().parts(shown), outages_part(self.model)]
 
-    def _missing_backup_tool(self, shown: Sequence[TodoItem]) -> Iterator[ScreenSection]:
-        """Yields the problem that no backup tool was found, if more urgent ones keep it out of the list."""
-        for item in self._items:
-            if item.cause == "no-backup-tool" and not item.suggestion and item not in shown:
-                yield status(item.title, suffix=f" [{reference(item)}]")
+    def _opening(self) -> list[ScreenSection]:
+        """Returns the answers to the four questions. Empty if the run asks none."""
+        if not self._run_answers:
+            return []
+
+        parts = answers_text.sections(self._run_answers)
+        if is_nothing_broken(self.model, self._problems):
+            parts.append(status(answers_text.NOTHING_BROKEN))
+        return [*parts, ScreenSection([(EXPLANATION, [""])])]
+
+    def _list_with_answers(self, shown: Sequence[TodoItem]) -> Iterator[ScreenSection]:
+        """Yields the answers, the entries, and then the notices that the answers do not replace."""
+        yield from self._opening()
+        yield from self._heading()
+        yield from self._entries().parts(shown)
+        yield outages_part(self.model)
+
+        yield ScreenSection([(EXPLANATION, [""])])
+        yield from changes(self.model, self.earlier)
+        yield from accepted(self.exceptions)
+        yield from Notices(self.model, self.arguments).after_answers(only_errors=bool(shown))
 
     def _notices(
         self, *, inconclusive_rows: int = 3, only_errors: bool = False

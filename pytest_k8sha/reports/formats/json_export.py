@@ -7,6 +7,8 @@ from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.reports import copies
+from pytest_k8sha.reports.answers import text as answers_text
+from pytest_k8sha.reports.answers.questions import run_answers
 from pytest_k8sha.reports.dependencies.unobserved import unobserved
 from pytest_k8sha.reports.fixes import fix_text
 from pytest_k8sha.reports.fixes.fix_plan import Target
@@ -43,7 +45,11 @@ def as_json(
     Includes the changes since ``earlier`` and the findings that ``exceptions`` accept, if given.
     """
     data = _overview(model)
-    data |= problems_as_json(problems(model), model)
+    every = problems(model)
+    answers = run_answers(model, every)
+    if answers:
+        data["answers"] = answers_text.as_json(answers)
+    data |= problems_as_json(every, model)
     data["worst"] = [asdict(row) for row in worst(model, 20)]
     data["availability"] = _availability(model)
     recovery = recovery_table(model)

@@ -10,6 +10,8 @@ from pytest_k8sha.core import commands
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.notifications.delivery import Notification
 from pytest_k8sha.reports import copies, threshold
+from pytest_k8sha.reports.answers import text as answers_text
+from pytest_k8sha.reports.answers.questions import is_nothing_broken, run_answers
 from pytest_k8sha.reports.comparison import hidden_findings
 from pytest_k8sha.reports.exceptions import accept_all
 from pytest_k8sha.reports.findings import (
@@ -23,6 +25,7 @@ from pytest_k8sha.reports.model import SEVERITIES
 from pytest_k8sha.reports.nightly import forecasts
 from pytest_k8sha.reports.nightly.baseline import ClusterBaseline, problem_ids
 from pytest_k8sha.reports.not_checked.missing_rights import missing_right, open_question
+from pytest_k8sha.reports.overview.affected import affected_names
 from pytest_k8sha.reports.problems import Problem, TodoItem, problems, todo_list
 from pytest_k8sha.reports.recovery.table import recovery_table
 from pytest_k8sha.reports.screen import ScreenSection, cut, fit, listing, rows
@@ -92,10 +95,12 @@ def team_notification(outcome: NightOutcome, team: str, link: str = "") -> Notif
     clusters = listed(sorted({cluster for cluster, _ in new}), SHOWN)
     heading = f"k8sha for team {team} on {clusters}: {'; '.join(_counts(outcome, team))}"
     listed_problems = _new_problems(outcome, team)
+    team_model, _ = outcome.of_team(team)
     text = [
+        *_answers(team_model),
         *_todo(outcome, listed_problems, SHOWN, team),
         *_suggestions(outcome, f" {commands.join(_team_option(team))}", team),
-        *_recovery(outcome.of_team(team)[0]),
+        *_recovery(team_model),
         _totals(outcome, team),
         *_next_steps(outcome, listed_problems, team),
     ]
@@ -196,7 +201,8 @@ def title(outcome: NightOutcome) -> str:
 
 
 def lines(outcome: NightOutcome, limit: int | None = None) -> Iterator[str]:
-    """Yields unchecked clusters, the to-do list of new problems, inconclusive checks, and the report's location."""
+    """Yields the answers, unchecked clusters, new problems, inconclusive checks, and the report's location."""
+    yield from _answers(outcome.model)
     yield from _first([f"ERROR {_short(error)}" for error in outcome.errors], limit, "error")
     yield from _first(_unchecked(outcome), limit, "cluster")
     new_problems = _new_problems(outcome)
@@ -266,6 +272,19 @@ def _how_to_accept(outcome: NightOutcome, arguments: str) -> list[str]:
     if has_any:
         return [f"To accept all: k8sha accept --all --until DATE --reason TEXT{arguments}"]
     return []
+
+
+def _answers(model: ReportModel) -> list[str]:
+    """Returns a line for each question. They describe the whole night, not only what is new."""
+    every = problems(model)
+    # A night that reached no cluster has no checks that could tell what was asked.
+    texts = answers_text.lines(run_answers(model, every, ask_all=not model.results))
+    if not texts:
+        return []
+
+    if is_nothing_broken(model, every):
+        texts.append(answers_text.NOTHING_BROKEN)
+    return [*texts, ""]
 
 
 def _recovery(model: ReportModel) -> list[str]:
@@ -384,6 +403,10 @@ def _entry(
         expired = {offender.id: str(rule) for offender, rule in outcome.exceptions.expired}
 
     yield f"{_short(item.title)} ({item.severity or 'unrated'}; {item.label})"
+    affected = affected_names(item)
+    if affected:
+        yield f"Affects {_short(affected)}"
+
     for problem in item.problems[:limit]:
         new = [finding for finding in problem.findings if finding.id in new_ids]
         yield _problem_line(problem, new[0], with_team=not team)

@@ -11,8 +11,9 @@ from pytest_k8sha.core import commands
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports.fixes import fix_text
 from pytest_k8sha.reports.fixes.fix_plan import Target, can_be_printed
-from pytest_k8sha.reports.labels import listed
+from pytest_k8sha.reports.labels import listed, plural
 from pytest_k8sha.reports.overview import releases
+from pytest_k8sha.reports.overview.affected import affected_names
 from pytest_k8sha.reports.overview.priorities import ENTRY, ESSENTIAL, EXPLANATION, EXTRA
 from pytest_k8sha.reports.problems.joining import EXPLAINED_BY
 from pytest_k8sha.reports.screen import ScreenSection, rows, wrap
@@ -65,7 +66,16 @@ class Entries:
             title = f"{listed(clusters, 2)}: {title}"
 
         label = f" [{reference(item)}]"
+        if len(item.problems) > 1:
+            # With these counts, the entries and the footer add up to the heading.
+            count = plural(len(item.problems), "suggestion" if item.suggestion else "problem")
+            label = f" ({count}){label}"
+
         start = [*heading, *wrap(title, f"{number:>2}. ", limit=4, suffix=label)]
+        affected = affected_names(item)
+        if affected:
+            start += wrap(f"affects {affected}", _INDENT)
+
         finding = item.problems[0].findings[0]
         observed = ": ".join(filter(None, [finding.subject, finding.seen]))
         limit = releases.finding_rows(self.model, default=3)

@@ -46,7 +46,20 @@ class Notices:
         yield from self._inconclusive(rows, only_errors=only_errors)
         yield from self._not_evaluated()
         yield from self._not_rehearsed()
+        yield from self._left_behind()
 
+    def after_answers(self, *, only_errors: bool) -> Iterator[ScreenSection]:
+        """Yields the notices that the four answers do not replace. They already say what was rehearsed."""
+        if self.model.filter_notice:
+            yield status(self.model.filter_notice)
+
+        yield from self._failures_of_run()
+        yield from self._inconclusive(2, only_errors=only_errors)
+        yield from self._not_evaluated()
+        yield from self._left_behind()
+        yield from self.notes()
+
+    def _left_behind(self) -> Iterator[ScreenSection]:
         leftovers = self.leftovers()
         if leftovers:
             further = len(leftovers) - 1
@@ -84,6 +97,10 @@ class Notices:
             for notice in unobserved.notices(dependencies):
                 yield ScreenSection([(EXPLANATION, wrap(notice, limit=4))])
 
+        yield from self._failures_of_run()
+
+    def _failures_of_run(self) -> Iterator[ScreenSection]:
+        model = self.model
         reasons = gaps.unreliable(model)
         if reasons:
             yield status(f"warning: {'; '.join(sorted(reasons, key=len))}", 3)

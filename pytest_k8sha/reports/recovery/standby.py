@@ -57,6 +57,7 @@ class StandbyPair:
     standby: Words
     other_failures: Count
     not_compared: Words
+    is_declared: Annotated[bool, Else(False)] = False  # noqa: FBT003
 
 
 @dataclass(frozen=True)

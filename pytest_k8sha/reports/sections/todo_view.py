@@ -120,6 +120,8 @@ class TodoView:
     top: list[Entry] = field(default_factory=list)
     folded: dict[str, list[Entry]] = field(default_factory=dict)
     """The entries of further problems, of suggestions and of accepted problems, by the anchor of their section."""
+    ranked: list[Problem] = field(default_factory=list)
+    """`every`, the most urgent first."""
 
     @property
     def patches(self) -> int:
@@ -179,6 +181,7 @@ def todo_view(model: ReportModel, anchors: Mapping[str, str]) -> TodoView:
         data,
         omitted,
         suggestions=[problem for problem in unaccepted if problem.suggestion],
+        ranked=every,
         top=problem_entries[:TOP],
         folded={
             "more-problems": problem_entries[TOP:],

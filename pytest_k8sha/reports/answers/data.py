@@ -1,0 +1,109 @@
+"""Would the data come back? Only a real restore can answer yes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.reason_code import ReasonCode
+from pytest_k8sha.reports.answers.model import Basis, RunAnswer, ShortAnswer, not_known
+from pytest_k8sha.reports.answers.observations import RunObservations, undecided
+from pytest_k8sha.reports.labels import listed, plural
+from pytest_k8sha.reports.recovery.entry import DataEntry, DataState
+from pytest_k8sha.reports.recovery.rows import CHECK as COVERAGE
+
+_RESTORES = (
+    "RST-APP-",
+    "RST-ETC-001",
+    "RST-ETC-003",
+    "RST-ETC-007",
+    "RST-MAN-004",
+    "RST-PGR-",
+    "RST-VEL-003",
+    "RST-VEL-006",
+    "RST-VOL-002",
+    "RST-VOL-003",
+)
+_BACKUPS = (COVERAGE, "RST-CLU-002", "RST-JOB-", "RST-OBJ-001", "RST-VEL-002", "RST-VEL-007")
+"""A problem of these means that a backup is missing, or cannot be restored."""
+_FACTS = {
+    DataState.RESTORE_FAILED: "the last restore of {} failed",
+    DataState.NO_BACKUP: "no backup was found for {}",
+    DataState.IN_CLUSTER: "no copy of {} is outside the cluster",
+    DataState.OVERDUE: "there is no recent backup of {}",
+    DataState.EXCEEDS_RPO: "the last backup of {} is older than the RPO",
+}
+
+
+def candidates(observed: RunObservations) -> Iterator[RunAnswer]:
+    """Yields answers, of which the first counts."""
+    # Caches and unused claims commonly have no backup on purpose, so they decide only if there is nothing else.
+    important = [e for e in observed.data if not e.remark or e.state is DataState.RESTORE_FAILED]
+    entries = important or observed.data
+
+    yield from _failures(observed, entries)
+    yield from undecided(observed.results_of(*_BACKUPS, *_RESTORES))
+
+    for problem in observed.problems_of("RST-", "AVL-DBS-004"):
+        if not problem.minor:
+            yield observed.from_problem(ShortAnswer.NOT_KNOWN, problem)
+
+    if entries:
+        yield _with_backups(entries, len(observed.data) - len(entries))
+    else:
+        yield from _without_entries(observed)
+
+
+def _failures(observed: RunObservations, entries: Sequence[DataEntry]) -> Iterator[RunAnswer]:
+    uncovered = observed.problems_of(COVERAGE)
+    is_accepted = bool(uncovered) and all(problem.accepted for problem in uncovered)
+    for state, template in _FACTS.items():
+        affected = [entry for entry in entries if entry.state is state]
+        if not affected:
+            continue
+
+        fact = template.format(_names(affected))
+        if state is DataState.RESTORE_FAILED:
+            yield RunAnswer(ShortAnswer.NO, fact, Basis.RESTORED)
+        else:
+            yield RunAnswer(ShortAnswer.NO, fact, Basis.CONFIGURATION, is_accepted=is_accepted)
+
+    for problem in observed.problems_of(*_RESTORES):
+        yield replace(observed.from_problem(ShortAnswer.NO, problem), basis=Basis.RESTORED)
+    for problem in observed.problems_of(*_BACKUPS):
+        yield observed.from_problem(ShortAnswer.NO, problem)
+
+
+def _with_backups(entries: Sequence[DataEntry], left_out: int) -> RunAnswer:
+    unknown = [entry for entry in entries if entry.state is not DataState.BACKED_UP]
+    if unknown:
+        fact = f"no backup of {_names(unknown)} is known to be outside the cluster"
+        return not_known(fact, Basis.CONFIGURATION)
+
+    unproved = [entry for entry in entries if not entry.is_proved]
+    if unproved:
+        fact = f"there are recent backups, but no restore of {_names(unproved)} is on record for the last year"
+        return not_known(fact, Basis.CONFIGURATION)
+
+    fact = f"the last restore of {_names(entries)} passed, and the backups are recent"
+    if left_out:
+        fact += f"; not counted: {plural(left_out, 'claim')} with replaceable or unused data"
+    return RunAnswer(ShortAnswer.YES, fact, Basis.RESTORED)
+
+
+def _without_entries(observed: RunObservations) -> Iterator[RunAnswer]:
+    for result in observed.results_of(COVERAGE):
+        if result.verdict is Verdict.NOT_EVALUATED and result.reason_code is ReasonCode.OTHER:
+            yield RunAnswer(ShortAnswer.NOT_APPLICABLE, result.reason, Basis.CONFIGURATION)
+
+    yield from observed.unless_evaluated("the backups were not checked", COVERAGE)
+
+    # The records of earlier releases have no table of recovery points.
+    yield not_known("no restore of the claims and databases is on record")
+
+
+def _names(entries: Sequence[DataEntry]) -> str:
+    """Names the workloads that own the data, since one can have many claims."""
+    names = [entry.point.workload.rpartition(" ")[2] or entry.name for entry in entries]
+    return listed(list(dict.fromkeys(names)), 2)

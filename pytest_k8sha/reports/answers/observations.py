@@ -1,0 +1,89 @@
+"""What a run found, and what it left open, in the form that the rules of all questions need."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core.model import Impact, Verdict
+from pytest_k8sha.reports.answers.model import Basis, RunAnswer, ShortAnswer, not_known
+from pytest_k8sha.reports.copies import REHEARSALS
+from pytest_k8sha.reports.legacy_findings import without_scenario_count
+from pytest_k8sha.reports.not_checked.missing_rights import missing_right
+from pytest_k8sha.reports.not_checked.open_results import is_open
+from pytest_k8sha.rules.judge import described
+
+if TYPE_CHECKING:
+    from pytest_k8sha.reports.findings import Offender
+    from pytest_k8sha.reports.model import Result
+    from pytest_k8sha.reports.problems import Problem
+    from pytest_k8sha.reports.recovery.entry import DataEntry
+
+
+@dataclass(frozen=True)
+class RunObservations:
+    """The observations about one cluster, or about all. Methods take the ids of checks, or their prefixes."""
+
+    results: Sequence[Result]
+    ranked: Sequence[Problem]
+    """The problems and suggestions of single objects, the most urgent first. Accepted ones are included."""
+    facts: Mapping[str, Any] = field(default_factory=dict)
+    data: Sequence[DataEntry] = ()
+
+    def results_of(self, *checks: str) -> list[Result]:
+        return [result for result in self.results if result.check.startswith(checks)]
+
+    def was_evaluated(self, *checks: str) -> bool:
+        return any(r.verdict is not Verdict.NOT_EVALUATED for r in self.results_of(*checks))
+
+    def problems_of(self, *checks: str) -> list[Problem]:
+        """Returns the problems that one of the checks found, without suggestions."""
+        problems = [problem for problem in self.ranked if not problem.suggestion]
+        return [p for p in problems if any(f.check.startswith(checks) for f in p.findings)]
+
+    def failures_of(self, *checks: str) -> list[Offender]:
+        """Returns the failed findings of the checks, the most urgent first."""
+        return [f for p in self.ranked for f in p.findings if f.check.startswith(checks)]
+
+    def from_finding(self, short: ShortAnswer, finding: Offender) -> RunAnswer:
+        fact = ": ".join(filter(None, [finding.subject, without_scenario_count(finding.seen)]))
+        return RunAnswer(short, fact, self._basis(finding), is_accepted=bool(finding.accepted))
+
+    def from_problem(self, short: ShortAnswer, problem: Problem) -> RunAnswer:
+        basis = self._basis(problem.findings[0])
+        return RunAnswer(short, problem.title, basis, is_accepted=problem.accepted)
+
+    def unless_evaluated(self, topic: str, *checks: str) -> Iterator[RunAnswer]:
+        """Yields "not known" if none of the checks was evaluated. ``topic`` says what is then missing."""
+        if self.was_evaluated(*checks):
+            return
+
+        results = self.results_of(checks[0])
+        reason = results[0].reason if results else f"{checks[0]} did not run"
+        yield not_known(f"{topic}: {reason}")
+
+    def _basis(self, finding: Offender) -> Basis:
+        results = self.results_of(finding.check)
+        return next((basis_of(r) for r in results if r.cluster == finding.cluster), Basis.NONE)
+
+
+def basis_of(result: Result) -> Basis:
+    if result.check.startswith(REHEARSALS):
+        return Basis.REHEARSED
+    if result.impact in {"", str(Impact.OBSERVE)}:
+        return Basis.CONFIGURATION
+    return Basis.REHEARSED if result.on_copy else Basis.MEASURED
+
+
+def undecided(results: Iterable[Result]) -> Iterator[RunAnswer]:
+    """Yields "not known" for each result that may hide a failure, even if an exception accepts that."""
+    for result in results:
+        findings = result.with_verdict(Verdict.INCONCLUSIVE)
+        if findings:
+            yield not_known(described(findings[0].subject, findings[0].seen), basis_of(result))
+        elif is_open(result):
+            reason = missing_right(result) or result.unfinished or result.reason
+            yield not_known(f"{result.check} has no verdict: {reason}")
+        elif result.partly_kept:
+            yield not_known(f"the record omits some findings of {result.check}")

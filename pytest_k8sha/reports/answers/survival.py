@@ -1,0 +1,137 @@
+"""Does the cluster survive the loss of a node or of a zone?"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from pytest_k8sha.core.model import ObjectRef, Verdict
+from pytest_k8sha.reports.answers.model import Basis, RunAnswer, ShortAnswer, not_known
+from pytest_k8sha.reports.answers.observations import RunObservations, undecided
+from pytest_k8sha.reports.labels import plural
+from pytest_k8sha.reports.legacy_findings import without_scenario_count
+from pytest_k8sha.reports.problems import Consequence
+from pytest_k8sha.reports.whatif import rows
+
+_ZONES = "AVL-WIF-001"
+_NODES = "AVL-WIF-002"
+_LOAD = "AVL-WIF-005"
+_REAL_LOSSES = (
+    "AVL-API-004",
+    "AVL-DBS-002",
+    "AVL-DNS-003",
+    "AVL-ETC-004",
+    "AVL-LDR-002",
+    "AVL-NOD-001",
+    "AVL-NOD-004",
+    "AVL-SRV-004",
+    "AVL-VIP-002",
+    "AVL-VOL-003",
+    "AVL-ZON-001",
+)
+"""These stop a node or a zone, or a process that is lost with its node."""
+_PLACEMENT = ("AVL-PLC-", "AVL-DNS-001")
+_NOT_ON_A_COPY = (
+    "AVL-API-",
+    "AVL-CNI-",
+    "AVL-ETC-",
+    "AVL-HAP-",
+    "AVL-KPL-",
+    "AVL-STA-",
+    "AVL-STO-",
+    "AVL-VIP-",
+    "AVL-WBH-",
+    "AVL-WIF-007",
+)
+"""A rehearsal assumes that what these check works, such as storage and registries."""
+_CLUSTER_WIDE_CODES = ("control-plane", "too-few-nodes")
+"""The graver one is first."""
+_CONTROL_PLANE = str(ObjectRef.for_name("control plane"))
+
+
+def candidates(observed: RunObservations) -> Iterator[RunAnswer]:
+    """Yields answers, of which the first counts."""
+    yield from _cluster_failures(observed)
+    yield from _workload_failures(observed)
+    yield from _doubts(observed)
+    yield _yes(observed)
+
+
+def _cluster_failures(observed: RunObservations) -> Iterator[RunAnswer]:
+    answer = RunAnswer(ShortAnswer.NO, "", Basis.CONFIGURATION, is_cluster_wide=True)
+    if _count(observed, "nodes") == "1":
+        yield replace(answer, fact="the cluster has only one schedulable node")
+
+    # A node is lost more often than a zone.
+    failures = [*observed.failures_of(_NODES), *observed.failures_of(_ZONES)]
+    for code in _CLUSTER_WIDE_CODES:
+        for finding in failures:
+            # The workloads that stay down for this reason have the same code.
+            if finding.code == code and finding.namespaced_object is None:
+                rehearsed = observed.from_finding(ShortAnswer.NO, finding)
+                yield replace(
+                    rehearsed, fact=without_scenario_count(finding.seen), is_cluster_wide=True
+                )
+
+    if _count(observed, "zones") == "1" and not observed.was_evaluated(_ZONES):
+        yield replace(answer, fact="the cluster has nodes in only one zone")
+
+
+def _workload_failures(observed: RunObservations) -> Iterator[RunAnswer]:
+    failures = observed.failures_of(*_REAL_LOSSES, _NODES, _ZONES, _LOAD)
+
+    # Replicas that share a node come back, so what stays down is graver.
+    failures.sort(key=lambda finding: finding.code == "replicas-colocated")
+    for finding in failures:
+        if not finding.suggestion:
+            yield observed.from_finding(ShortAnswer.NO, finding)
+
+    for problem in observed.problems_of(*_PLACEMENT):
+        # A single replica that is replaced on another node survives, unless its data or other workloads do not.
+        is_critical = problem.cause == "single-replica" and bool(problem.purpose)
+        if is_critical or problem.consequence is Consequence.LOSS:
+            yield observed.from_problem(ShortAnswer.NO, problem)
+
+
+def _doubts(observed: RunObservations) -> Iterator[RunAnswer]:
+    yield from observed.unless_evaluated("the loss of a node was not rehearsed", _NODES)
+    yield from undecided(observed.results_of(_NODES, _ZONES, _LOAD, *_REAL_LOSSES))
+
+    for result in observed.results_of(_NODES, _ZONES):
+        for skipped in result.with_verdict(Verdict.NOT_EVALUATED):
+            is_node = skipped.object is not None and skipped.object.kind == "Node"
+            if is_node or skipped.code == "not-ready":
+                yield not_known(f"{skipped.subject}: {skipped.seen}", Basis.REHEARSED)
+
+    for suggestion in observed.failures_of(_NODES, _ZONES):
+        yield observed.from_finding(ShortAnswer.NOT_KNOWN, suggestion)
+
+    for problem in observed.problems_of(*_NOT_ON_A_COPY):
+        if not problem.minor:
+            yield observed.from_problem(ShortAnswer.NOT_KNOWN, problem)
+
+    if _count(observed, "zones") == "0" and not observed.was_evaluated(_ZONES):
+        fact = "it survives the loss of any node, but no node has a zone label"
+        yield not_known(fact, Basis.REHEARSED)
+    yield from observed.unless_evaluated("the loss of a zone was not rehearsed", _ZONES)
+
+
+def _yes(observed: RunObservations) -> RunAnswer:
+    interrupted: set[str] = set()
+    skipped: set[str] = set()
+    for result in observed.results_of(_NODES, _ZONES):
+        interrupted.update(row.workload for row in rows.effects(result) if not row.lowest)
+        skipped.update(finding.subject for finding in result.with_verdict(Verdict.NOT_EVALUATED))
+
+    fact = "the workloads recover from the loss of any node or zone"
+    if interrupted:
+        fact += f"; {plural(len(interrupted), 'is', 'are')} down until a new pod starts"
+    if _CONTROL_PLANE in skipped:
+        fact += "; the control plane is assumed to stay up"
+    return RunAnswer(ShortAnswer.YES, fact, Basis.REHEARSED)
+
+
+def _count(observed: RunObservations, name: str) -> str:
+    """Returns the recorded number of schedulable nodes, or of their zones. Empty if it is unknown."""
+    capabilities = observed.facts.get("capabilities")
+    return str(capabilities.get(name, "")) if isinstance(capabilities, dict) else ""

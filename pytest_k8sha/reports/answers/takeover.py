@@ -1,0 +1,80 @@
+"""Would the standby take over? This question is about all clusters together."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.reason_code import ReasonCode
+from pytest_k8sha.reports.answers.model import Basis, RunAnswer, ShortAnswer, not_known
+from pytest_k8sha.reports.answers.observations import RunObservations, basis_of, undecided
+from pytest_k8sha.reports.labels import listed, plural
+from pytest_k8sha.reports.recovery.standby import StandbyView, standby_answers
+from pytest_k8sha.whatif.selection import STANDBY_CREDENTIALS, STANDBY_REHEARSAL
+
+if TYPE_CHECKING:
+    from pytest_k8sha.reports.model import ReportModel
+
+_CLUSTER_LOSS = "FLT-LOS-001"
+_REAL_FAILOVERS = ("FLT-LOS-", "FLT-PTH-", "FLT-DAT-001", "FLT-FNC-", "FLT-ERR-", "FLT-FED-003")
+_DECIDING = (*_REAL_FAILOVERS, STANDBY_REHEARSAL, STANDBY_CREDENTIALS)
+
+
+def candidates(observed: RunObservations, model: ReportModel) -> Iterator[RunAnswer]:
+    """Yields answers, of which the first counts."""
+    for finding in observed.failures_of(*_DECIDING):
+        if not finding.suggestion:
+            yield observed.from_finding(ShortAnswer.NO, finding)
+
+    # Missing data is only a suggestion, because the failover may restore it.
+    suggestions = observed.failures_of(*_DECIDING)
+    suggestions.sort(key=lambda finding: not finding.code.startswith("data-"))
+    for finding in suggestions:
+        yield observed.from_finding(ShortAnswer.NOT_KNOWN, finding)
+
+    yield from undecided(observed.results_of(*_DECIDING))
+
+    for result in observed.results_of(_CLUSTER_LOSS):
+        if result.verdict is Verdict.PASSED:
+            fact = "after the loss of a cluster, the service of the failover plan was back in time"
+            yield RunAnswer(ShortAnswer.YES, fact, basis_of(result))
+
+    standbys = standby_answers(model)
+    if standbys:
+        yield from _rehearsed(observed, standbys)
+    else:
+        yield _without_standby(observed, model)
+
+
+def _rehearsed(observed: RunObservations, standbys: list[StandbyView]) -> Iterator[RunAnswer]:
+    for standby in standbys:
+        pair = standby.pair
+        verdicts = set(standby.counts) - {Verdict.NOT_EVALUATED}
+        if verdicts != {Verdict.PASSED} or pair.other_failures:
+            yield not_known(standby.summary, Basis.REHEARSED)
+        if not pair.is_declared:
+            fact = f"only the workloads at 0 replicas in {pair.standby} were compared; declare it with --standby"
+            yield not_known(fact, Basis.REHEARSED)
+
+    # A copy shows nothing about DNS, meshes and load balancers.
+    for problem in observed.problems_of("FLT-"):
+        if not problem.minor:
+            yield observed.from_problem(ShortAnswer.NOT_KNOWN, problem)
+
+    passed = sum(standby.counts[Verdict.PASSED] for standby in standbys)
+    workloads = plural(passed, "workload is", "workloads are")
+    names = listed(sorted({standby.pair.standby for standby in standbys}), 2)
+    fact = f"{workloads} admitted and scheduled on {names}; DNS and the contents of volumes were not compared"
+    yield RunAnswer(ShortAnswer.YES, fact, Basis.REHEARSED)
+
+
+def _without_standby(observed: RunObservations, model: ReportModel) -> RunAnswer:
+    if not model.has_several_clusters:
+        return RunAnswer(ShortAnswer.NOT_APPLICABLE, "only one cluster was checked")
+
+    codes = {result.reason_code for result in observed.results_of(STANDBY_REHEARSAL)}
+    if codes == {ReasonCode.OTHER}:
+        fact = "no standby was found; --standby declares one"
+        return RunAnswer(ShortAnswer.NOT_APPLICABLE, fact, Basis.CONFIGURATION)
+    return not_known("the loss of a cluster was neither rehearsed nor measured")
