@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from pytest_k8sha.core.model import PLATFORM
+from pytest_k8sha.core.model import PLATFORM, Verdict
 from pytest_k8sha.reports.answers.model import Basis, RunAnswer, ShortAnswer, not_known
 from pytest_k8sha.reports.answers.observations import RunObservations, basis_of, undecided
 from pytest_k8sha.reports.ownership.owners import Owners
@@ -66,10 +66,11 @@ def _has_no_neighbours(observed: RunObservations) -> bool:
 
 
 def _yes(observed: RunObservations) -> RunAnswer:
-    for check in _PROBES:
-        if observed.was_evaluated(check):
-            fact = "no probe reached another tenant, and RBAC and Pod Security keep them apart"
-            return RunAnswer(ShortAnswer.YES, fact, basis_of(observed.results_of(check)[0]))
+    fact = "RBAC, network policies and Pod Security keep them apart"
+    if observed.failures_of(_PERMISSIONS, _POLICIES, *_PROBES):
+        fact += ", except for the access that the suggestions list"
 
-    fact = "RBAC, network policies and Pod Security keep them apart; no connection was tried"
-    return RunAnswer(ShortAnswer.YES, fact, Basis.CONFIGURATION)
+    for result in observed.results_of(*_PROBES):
+        if result.verdict is Verdict.PASSED:
+            return RunAnswer(ShortAnswer.YES, f"{fact}; the network was probed", basis_of(result))
+    return RunAnswer(ShortAnswer.YES, f"{fact}; no connection was tried", Basis.CONFIGURATION)

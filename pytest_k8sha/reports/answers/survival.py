@@ -73,7 +73,7 @@ def _cluster_failures(observed: RunObservations) -> Iterator[RunAnswer]:
                     rehearsed, fact=without_scenario_count(finding.seen), is_cluster_wide=True
                 )
 
-    if _count(observed, "zones") == "1" and not observed.was_evaluated(_ZONES):
+    if _has_one_zone(observed):
         yield replace(answer, fact="the cluster has nodes in only one zone")
 
 
@@ -129,6 +129,15 @@ def _yes(observed: RunObservations) -> RunAnswer:
     if _CONTROL_PLANE in skipped:
         fact += "; the control plane is assumed to stay up"
     return RunAnswer(ShortAnswer.YES, fact, Basis.REHEARSED)
+
+
+def _has_one_zone(observed: RunObservations) -> bool:
+    measures = [measure for result in observed.results_of(_ZONES) for measure in result.measures]
+    if any(measure.name == "zones" and measure.value == 1 for measure in measures):
+        return True
+
+    # For runs without a rehearsal, and the records of earlier releases.
+    return _count(observed, "zones") == "1" and not observed.was_evaluated(_ZONES)
 
 
 def _count(observed: RunObservations, name: str) -> str:
