@@ -32,7 +32,7 @@ from pytest_k8sha.reports.overview.measured_outages import outages as outages
 from pytest_k8sha.reports.overview.measured_outages import outages_part
 from pytest_k8sha.reports.overview.notices import Notices
 from pytest_k8sha.reports.overview.priorities import ENTRY, ESSENTIAL, EXPLANATION, status
-from pytest_k8sha.reports.problems import Problem, TodoItem, problems, todo_list
+from pytest_k8sha.reports.problems import Problem, TodoItem, first_entries, problems, todo_list
 from pytest_k8sha.reports.problems.problem_headline import count_and_place, problem_headline
 from pytest_k8sha.reports.problems.problem_lookup import is_listed, requested_checks
 from pytest_k8sha.reports.recovery import standby_text
@@ -109,7 +109,7 @@ class Overview:
         """Returns the list and the footer in at most ``limit`` rows of 100 columns. The footer counts the entries that
         have no room. A command is never shortened or split."""
         shown = self._shown()
-        # The footer counts the entries that are not shown, so drop the last entry until all of them fit.
+        # The footer counts the entries that are not shown, so drop entries until all of them fit.
         while True:
             footer = self._footer(shown).lines()
             lines = fit(self._list(shown), limit - rows(footer))
@@ -117,7 +117,7 @@ class Overview:
             last_number = f"{len(shown):>2}. "
             if len(shown) <= 1 or any(line.startswith(last_number) for line in lines):
                 return [*lines, *footer]
-            shown.pop()
+            shown = self._shown(len(shown) - 1)
 
     def list_lines(self) -> list[str]:
         """Returns the answers, the entries and the notices. They can be printed before the patches are rehearsed."""
@@ -199,14 +199,14 @@ class Overview:
     def _is_whatif(self) -> bool:
         return answer.is_whole_run(self.model)
 
-    def _shown(self) -> list[TodoItem]:
+    def _shown(self, limit: int = ENTRIES) -> list[TodoItem]:
         """Returns the entries to list: problems, and the suggestions of checks that the user selected by id."""
         if self._is_whatif:
             return []
 
         requested = requested_checks(self.model)
         items = [item for item in self._items if is_listed(item, requested)]
-        return items[:ENTRIES]
+        return first_entries(items, limit)
 
     def _headline(self) -> str:
         if self._is_whatif:

@@ -74,6 +74,11 @@ def _failures(observed: RunObservations, entries: Sequence[DataEntry]) -> Iterat
     for problem in observed.problems_of(*_BACKUPS):
         yield observed.from_problem(ShortAnswer.NO, problem)
 
+    # Data outside any claim, such as in an emptyDir, has no row in the table.
+    for problem in observed.problems_of("AVL-"):
+        if problem.loses_data:
+            yield observed.from_problem(ShortAnswer.NO, problem)
+
 
 def _with_backups(entries: Sequence[DataEntry], left_out: int) -> RunAnswer:
     unknown = [entry for entry in entries if entry.state is not DataState.BACKED_UP]

@@ -17,7 +17,14 @@ from pytest_k8sha.reports.fixes import fix_text
 from pytest_k8sha.reports.fixes.fix_plan import Target
 from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.model import ReportModel, severity_rank
-from pytest_k8sha.reports.problems import Consequence, Problem, TodoItem, problems, todo_list
+from pytest_k8sha.reports.problems import (
+    Consequence,
+    Problem,
+    TodoItem,
+    first_entries,
+    problems,
+    todo_list,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.fix import Change
@@ -160,7 +167,12 @@ def todo_view(model: ReportModel, anchors: Mapping[str, str]) -> TodoView:
     """Builds the list. ``anchors`` has the HTML anchor of each check."""
     every = problems(model)
     items = todo_list(every)
-    problem_entries = _entries([item for item in items if not item.suggestion], "problems")
+
+    # The page opens with the same entries as the terminal.
+    problem_items = [item for item in items if not item.suggestion]
+    top_items = first_entries(problem_items, TOP)
+    further_items = [item for item in problem_items if item not in top_items]
+    problem_entries = _entries([*top_items, *further_items], "problems")
     suggestion_entries = _entries([item for item in items if item.suggestion], "suggestions")
 
     accepted = [problem for problem in every if problem.accepted]

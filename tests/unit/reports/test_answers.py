@@ -316,6 +316,16 @@ def test_a_fact_from_a_cluster_cannot_become_markup(run_with):
     assert "<img src=x" not in page + summary
 
 
+def test_the_affected_workloads_stand_under_their_root_cause(run_with):
+    cause = {"name": "too-few-nodes", "title": "One node is missing", "remedy": "Add a node."}
+    findings = [finding("insufficient-capacity", name, caused_by=cause) for name in ("api", "web")]
+
+    *forms, _ = every_form(run_with(failure("AVL-WIF-002", *findings)))
+
+    for form in forms:
+        assert "shop/api and shop/web" in form.partition(cause["title"])[2]
+
+
 @pytest.mark.parametrize("seed", range(20))
 def test_the_entries_and_the_footer_add_up_to_the_heading(run_with, seed):
     rng = random.Random(seed)  # noqa: S311 - test data
