@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.add_ons import GracefulShutdown as GracefulShutdown
     from pytest_k8sha.core.add_ons import IgnoredMetadata as IgnoredMetadata
     from pytest_k8sha.core.add_ons import ManagedService as ManagedService
+    from pytest_k8sha.core.add_ons import ObjectManager as ObjectManager
     from pytest_k8sha.core.add_ons import PublicBindings as PublicBindings
     from pytest_k8sha.core.add_ons import ReadinessRule as ReadinessRule
     from pytest_k8sha.core.add_ons import SidecarInjector as SidecarInjector
@@ -209,6 +210,7 @@ _EXPORTS = {
     "GracefulShutdown": "core.add_ons:GracefulShutdown",
     "IgnoredMetadata": "core.add_ons:IgnoredMetadata",
     "ManagedService": "core.add_ons:ManagedService",
+    "ObjectManager": "core.add_ons:ObjectManager",
     "PublicBindings": "core.add_ons:PublicBindings",
     "ReadinessRule": "core.add_ons:ReadinessRule",
     "SidecarInjector": "core.add_ons:SidecarInjector",
@@ -341,6 +343,10 @@ class AddOn:
     singleton_programs: Sequence[SingletonProgram] | Lazy = ()
     node_bound_pods: Sequence[NodeBoundPods] | Lazy = ()
     managed_services: Sequence[ManagedService] | Lazy = ()
+    object_managers: Sequence[Callable[[Object, str], ObjectManager | None]] | Lazy = ()
+    """Given an object and the name of the cluster's `ManagedService`, if any, returns what manages the object."""
+    status_rules: Sequence[Callable[..., Iterable[Finding]]] | Lazy = ()
+    """For a bundled system: given the state of a cluster and the findings of AVL-RUN-002, returns those to report."""
     public_bindings: Sequence[PublicBindings] | Lazy = ()
     default_permissions: Sequence[DefaultPermissions] | Lazy = ()
     virtual_addresses: Sequence[VirtualAddressSystem] | Lazy = ()

@@ -4,7 +4,7 @@ because every system's ``__init__.py`` may use it."""
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import KW_ONLY, dataclass
+from dataclasses import KW_ONLY, dataclass, field
 from typing import Any
 
 
@@ -100,6 +100,29 @@ class ManagedService:
     version: str = ""
     api_servers: int = 0
     """The minimum number of API servers that the service guarantees; 0 if it states none."""
+
+
+@dataclass(frozen=True)
+class ObjectManager:
+    """The part of a platform that reverts direct changes to an object, and where users configure the object instead.
+
+    For example::
+
+        def manager_of(obj, service):
+            if "cloud.example.com/add-on" in obj["metadata"].get("labels", {}):
+                return ObjectManager("Example Cloud", "the settings of the add-on")
+            return None
+
+        AddOn(object_managers=[manager_of])
+    """
+
+    name: str
+    settings: str = ""
+    """Where users configure the object. Empty if they cannot."""
+    only_fields: tuple[str, ...] = ()
+    """The names of the fields that ``settings`` can change, if it cannot change all."""
+    remedies: Mapping[str, str] = field(default_factory=dict)
+    """The exact step for a finding, by its cause code."""
 
 
 @dataclass(frozen=True)

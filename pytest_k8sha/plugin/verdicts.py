@@ -192,6 +192,7 @@ class Verdicts:
         if error is None and case.judged:
             error = _caught_refusal(case)
 
+        self._adapt_to_managers(case)
         verdict, reason = _verdict_of(case, report, error)
         is_unmet = verdict in {Verdict.FAILED, Verdict.INCONCLUSIVE}
         if is_unmet and case.cluster and session.begun:
@@ -214,6 +215,19 @@ class Verdicts:
         pytest_reports.set_outcome(session, case, report, result, verdict=verdict, error=error)
         report.k8sha = result  # type: ignore[attr-defined]
         pytest_reports.add_properties(case, report, result)
+
+    def _adapt_to_managers(self, case: Case) -> None:
+        """Replaces the remedies and patches of a check that a platform or an operator would revert."""
+        if not (case.spec and case.cluster and case.connected):
+            return
+
+        findings = case.judge.findings
+        if any(finding.is_failed for finding in findings):
+            from pytest_k8sha.plugin.recording.managed_objects import ManagedObjects
+
+            with suppress(K8shaError):  # a lost cluster must not cost the result
+                objects = ManagedObjects(self.session.fleet[case.cluster], case.spec)
+                findings[:] = map(objects.adapt, findings)
 
     def _report_unusable(self, report: pytest.TestReport, unusable: Unusable) -> None:
         """Reports a test whose cluster cannot be used. It has no result; see `unusable_clusters`."""

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable
+from pytest_k8sha.core.registry import ExtensionPoint
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.twin.resources import is_built_in
@@ -16,10 +18,13 @@ from pytest_k8sha.rules.workloads.health import findings, unknown_status
 from pytest_k8sha.suites.availability import cluster_state, control_sets
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.health.state import ClusterState
+
+STATUS_RULES: ExtensionPoint[Callable[[ClusterState, list[Finding]], Iterable[Finding]]] = ExtensionPoint("AddOn.status_rules", Callable)
 
 _READS = (
     *FIXTURES["inventory"],
@@ -68,6 +73,7 @@ def _broken(name: str, code: str, title: str) -> Cause:
         _broken("pod-unschedulable", "unschedulable", "cannot get a pod scheduled"),
         _broken("pods-evicted", "evicted", "lost pods that the kubelet evicted or rejected"),
         _broken("pods-not-created", "pods-not-created", "cannot create pods"),
+        Cause("upgrade-blocked", "maintenance", "{object} {blocks|block} the upgrade to the next minor version", code="not-upgradeable", cluster_wide=True),
     ],
     reads=_READS,
     on_copy="configuration",
@@ -92,9 +98,16 @@ def check_status(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     Custom resources are also judged by fields such as `updateStatus`, `healthy` and `errorMessage`, and by the
     states one level below the status, except in histories. If a status shows neither health nor a failure, its
     kind is named as not evaluated. So is an unknown node condition that is `True`.
+
+    On OpenShift, `Upgradeable=False` is reported after 15 minutes. The failed parts of an operator that OLM installs
+    are one problem, and the copies of its ClusterServiceVersion are ignored.
     """
     state = cluster_state.read(cluster, namespaces)
-    judge.add(findings.of_status(state))
+    reported = list(findings.of_status(state))
+    for rule in STATUS_RULES:
+        reported = list(rule(state, reported))
+
+    judge.add(reported)
     _judge_unread(state, judge)
 
     unknown = list(unknown_status.custom_resources(state))

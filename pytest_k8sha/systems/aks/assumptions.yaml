@@ -20,6 +20,10 @@ assumed:
     is: aks-istio-
     at: https://learn.microsoft.com/en-us/azure/aks/istio-deploy-addon
     says: begins the names of those that the service mesh add-on makes
+  add_ons:
+    is: kubernetes.azure.com/managedby
+    at: https://learn.microsoft.com/en-us/azure/aks/core-aks-concepts
+    says: has the value `aks` on the components that AKS manages
 not_judged:
 - the number of API servers, etcd, and the scheduler's flags
 - rights that Azure RBAC gives; the API server's list of rules is incomplete, and each verb is asked for

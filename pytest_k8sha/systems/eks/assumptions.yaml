@@ -32,6 +32,10 @@ assumed:
     is: "eks:podsecuritypolicy:authenticated"
     at: https://github.com/awsdocs/amazon-eks-user-guide/blob/13d120e4cc334a2fe633bc620a0938d45c302c33/doc_source/pod-security-policy.md
     says: lets every authenticated user use a PodSecurityPolicy, a kind that Kubernetes 1.25 removed
+  add_ons:
+    is: "manager: eks"
+    at: https://docs.aws.amazon.com/eks/latest/userguide/kubernetes-field-management.html
+    says: applies the fields of a managed add-on, which an update of the add-on may overwrite
 not_judged:
 - etcd, the scheduler's flags, and the encryption of Secrets
 - rights that IAM gives; the API server's list of rules is incomplete, and each verb is asked for

@@ -40,6 +40,10 @@ assumed:
     is: FQDNNetworkPolicy
     at: https://cloud.google.com/kubernetes-engine/docs/how-to/fqdn-network-policies
     says: controls egress traffic from pods to destinations outside the cluster
+  add_ons:
+    is: addonmanager.kubernetes.io/mode
+    at: https://github.com/kubernetes/kubernetes/blob/master/cluster/addons/addon-manager/README.md
+    says: with the value `Reconcile`, the add-on manager reverts changes to the object
 not_judged:
 - the number of API servers, etcd, and the scheduler's flags
 - rights that IAM gives; the API server's list of rules is incomplete, and each verb is asked for

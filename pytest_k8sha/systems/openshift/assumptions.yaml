@@ -35,7 +35,19 @@ assumed:
     is: ["system:authenticated", "system:unauthenticated", "system:authenticated:oauth"]
     at: https://github.com/openshift/origin/blob/HEAD/test/extended/authorization/rbac/groups_default_rules.go
     says: the groups that have permissions by default; TEN-ACC-011 reports only what goes beyond these
+  monitoring:
+    is: [cluster-monitoring-config, prometheusK8s, alertmanagerMain]
+    at: https://github.com/openshift/cluster-monitoring-operator/blob/HEAD/Documentation/api.md
+    says: the ConfigMap of the monitoring stack, and its keys that take a `volumeClaimTemplate`
+  operator_settings:
+    is: [env, nodeSelector, resources, tolerations]
+    at: https://github.com/operator-framework/operator-lifecycle-manager/blob/HEAD/doc/design/subscription-config.md
+    says: fields of an operator's Deployment that `spec.config` of its Subscription sets; the replicas are not among them
+  copies:
+    is: Copied
+    at: https://github.com/operator-framework/api/blob/HEAD/pkg/operators/v1alpha1/clusterserviceversion_types.go
+    says: the reason in the status of each copy of a ClusterServiceVersion
 not_judged:
 - the cluster DNS, which is in `openshift-dns`
 - SecurityContextConstraints as objects; their denials are tested with requests
-- Routes
+- the configuration of Routes

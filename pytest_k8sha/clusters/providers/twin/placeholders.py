@@ -35,6 +35,7 @@ _PUBLIC_ANNOTATION = re.compile(
 # Annotations whose value is always kept.
 _VERBATIM_ANNOTATION = re.compile(
     r"(scheduler\.alpha\.kubernetes\.io|k8sha\.dev)/.*|kubernetes\.io/limit-ranger"
+    r"|objectset\.rio\.cattle\.io/owner-(gvk|name)"
 )
 _WORDS = re.compile(r"[\w.,:/=*+-]{0,512}")
 

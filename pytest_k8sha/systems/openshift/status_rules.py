@@ -1,0 +1,117 @@
+"""What the statuses of cluster operators and of the Operator Lifecycle Manager (OLM) mean for AVL-RUN-002."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core.finding import RootCause
+from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.conditions import conditions_of
+from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
+from pytest_k8sha.extension import Finding, ObjectRef, condition, labels_of, value_at
+from pytest_k8sha.rules.workloads.health import conditions, polarity
+from pytest_k8sha.rules.workloads.health.state import IN_PROGRESS
+from pytest_k8sha.rules.workloads.health.symptom import describe_command
+
+if TYPE_CHECKING:
+    from pytest_k8sha.extension import Object
+    from pytest_k8sha.rules.workloads.health.state import ClusterState
+
+_CONFIG = "config.openshift.io"
+_OLM = "operators.coreos.com"
+_CSV = "ClusterServiceVersion"
+_PARTS = ("Deployment", "InstallPlan", "Subscription", _CSV)
+"""The kinds that make up an operator. The earlier a kind, the closer its failure is to the cause."""
+
+
+def without_copies(state: ClusterState, findings: list[Finding]) -> list[Finding]:
+    """OLM copies a ClusterServiceVersion, with its phase, to each namespace that the operator watches."""
+    versions = state.of_kind(_OLM, _CSV)
+    copies = {ObjectRef.of(csv) for csv in versions if value_at(csv, "status.reason") == "Copied"}
+    return [finding for finding in findings if finding.object not in copies]
+
+
+def with_failed_operators(state: ClusterState, findings: list[Finding]) -> Iterator[Finding]:
+    """Gives the failures of the parts of one operator the same root cause."""
+    by_operator = grouped((_operator_of(state, finding), finding) for finding in findings)
+    for operator, parts in by_operator.items():
+        if operator is None:
+            yield from parts
+            continue
+
+        # A pod says more than the conditions of its Deployment.
+        first = min(parts, key=lambda f: (_PARTS.index(_kind(f)), f.code == conditions.CODE))
+        title = f"The operator {operator.namespace}/{operator.name} has failed: {first.cause}"
+        cause = RootCause("operator-failed", title, first.remedy, operator)
+        for finding in parts:
+            yield replace(finding, caused_by=cause)
+
+
+def _kind(finding: Finding) -> str:
+    return finding.object.kind if finding.object else ""
+
+
+def _operator_of(state: ClusterState, finding: Finding) -> ObjectRef | None:
+    """Returns the package that a failed part belongs to. None if the failure has another cause, such as its node."""
+    ref = finding.object
+    if ref is None or ref.kind not in _PARTS or not finding.is_failed or finding.caused_by:
+        return None
+
+    group = ref.api_version.partition("/")[0]
+    obj = state.find(group, ref.kind, ref.name, ref.namespace)
+    if obj is None:
+        return None
+
+    # OLM labels each part with operators.coreos.com/PACKAGE.NAMESPACE, and may shorten the namespace.
+    for part in (obj, *state.owners(obj)):
+        for key in sorted(labels_of(part)):
+            prefix, _, name = key.partition("/")
+            if prefix == _OLM:
+                return ObjectRef("Operator", name.rsplit(".", 1)[0], ref.namespace, api_version="")
+    return None
+
+
+def with_disconnected_updates(state: ClusterState, findings: list[Finding]) -> Iterator[Finding]:
+    """A cluster without access to the update service cannot list its updates, and is not broken."""
+    disconnected = set()
+    for version in state.of_kind(_CONFIG, "ClusterVersion"):
+        failed = polarity.failed(conditions_of(version))
+        if [item["type"] for item in failed] == ["RetrievedUpdates"]:
+            disconnected.add(ObjectRef.of(version))
+
+    for finding in findings:
+        is_harmless = finding.object in disconnected and finding.code == conditions.CODE
+        yield replace(finding, suggestion=True) if is_harmless else finding
+
+
+def with_blocked_upgrades(state: ClusterState, findings: list[Finding]) -> Iterator[Finding]:
+    """Adds what keeps the cluster from its next minor version."""
+    yield from findings
+
+    # The ClusterVersion repeats what the cluster operators report.
+    for obj in _not_upgradeable(state, "ClusterOperator") or _not_upgradeable(state, "ClusterVersion"):
+        yield Finding.failed(
+            obj,
+            conditions.describe(condition(obj, "Upgradeable")),
+            code="not-upgradeable",
+            remedy=f"before the next minor upgrade, follow the condition Upgradeable in {describe_command(obj)}",
+        )
+
+
+def _not_upgradeable(state: ClusterState, kind: str) -> list[Object]:
+    blocking = []
+    for obj in state.of_kind(_CONFIG, kind):
+        upgradeable = condition(obj, "Upgradeable")
+        since = seconds_or_zero(upgradeable.get("lastTransitionTime"))
+
+        # An operator also refuses an upgrade while it rolls out a change.
+        is_busy = condition(obj, "Progressing").get("status") == "True"
+        is_lasting = not is_busy and state.age(obj, since) >= IN_PROGRESS
+        if upgradeable.get("status") == "False" and is_lasting:
+            blocking.append(obj)
+    return blocking
+
+
+STATUS_RULES = [without_copies, with_failed_operators, with_disconnected_updates, with_blocked_upgrades]
