@@ -1,8 +1,9 @@
 """etcd: a snapshot is intact and recent, and a cluster that is restored from it equals the original."""
 
 from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.systems.etcd import restore_checks
+from pytest_k8sha.systems.etcd import restore_checks, snapshot_schedules
 
+test_snapshots_are_scheduled = include(snapshot_schedules.check_schedule)
 test_a_snapshot_is_intact = include(restore_checks.check_snapshot_integrity)
 test_a_snapshot_is_current = include(restore_checks.check_snapshot_age)
 test_every_key_is_restored = include(restore_checks.check_restored_keys)

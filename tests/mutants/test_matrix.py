@@ -164,6 +164,7 @@ DECLARED += ("FLT-RNG-001", "FLT-XDN-", "AVL-VIP-", "AVL-HAP-", "AVL-KPL-")
 DECLARED += ("AVL-USE-001", "AVL-USE-002")  # they need metrics
 DECLARED += ("FLT-MON-", "AVL-VCL-", "TEN-VCL-", "TEN-GST-")
 DECLARED += ("AVL-WIF-", "AVL-CHG-", "AVL-UPG-", "AVL-STA-008", "AVL-STA-009", "AVL-STA-010")
+DECLARED += ("RST-ETC-009",)  # it needs a node that runs etcd
 DECLARED += ("AVL-REL-",)  # tests/integration/charts
 
 

@@ -78,6 +78,8 @@ def with_manager(
 
 def in_settings(remedy: str, manager: ObjectManager) -> str:
     """Directs a change to the place where users configure the object."""
+    if not manager.settings:
+        return f"{manager.name} reverts direct changes, so ask the vendor for this: {remedy}"
     return f"{manager.name} reverts direct changes, so use {manager.settings} for this: {remedy}"
 
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Concatenate, ParamSpec
 
 from pytest_k8sha.core.finding import Finding, Location
 from pytest_k8sha.core.kubernetes.owners import owner_of
-from pytest_k8sha.rules.workloads import operators
+from pytest_k8sha.rules.workloads import managers, operators
 from pytest_k8sha.rules.workloads.scaling import scale_to_zero
 
 if TYPE_CHECKING:
@@ -33,6 +33,10 @@ def for_workload(workload: Workload, remedy: str) -> str:
 
     operator = workload.operator
     if not operator or not remedy:
+        return remedy
+
+    # Its owner is generated too. `managers.with_manager` says where the platform takes the change.
+    if managers.manager_of(workload.obj):
         return remedy
 
     prefix = operators.remedy_prefix(operator)

@@ -34,7 +34,8 @@ class Problem(str):
     """The message of a problem with an object.
 
     ``code`` is the cause code, which identifies the finding from run to run. ``field`` is a path such as
-    ``spec.pools[0].size``, from which the linter gets the line. ``remedy`` replaces the remedy of the check.
+    ``spec.pools[0].size``, from which the linter gets the line. ``remedy`` replaces the remedy of the check, and
+    ``title`` the title of its cause.
 
     ``patch`` is a JSON merge patch of the object that resolves the problem. It becomes the finding's fix, so give one
     only if it needs no decision and is safe on a running system. ``effect`` states its side effects in a clause.
@@ -47,12 +48,13 @@ class Problem(str):
                 yield Problem("it has one replica", "single-replica", "spec.replicas", patch=patch)
     """
 
-    __slots__ = ("code", "effect", "field", "patch", "remedy")
+    __slots__ = ("cause_title", "code", "effect", "field", "patch", "remedy")
     code: str
     field: str
     remedy: str
     patch: dict[str, Any]
     effect: str
+    cause_title: str
 
     def __new__(
         cls,
@@ -63,6 +65,7 @@ class Problem(str):
         remedy: str = "",
         patch: dict[str, Any] | None = None,
         effect: str = "",
+        title: str = "",
     ) -> Self:
         if patch is not None and not isinstance(patch, dict):
             reason = "the patch of a Problem must be a dict, as for `kubectl patch --type merge`"
@@ -73,6 +76,7 @@ class Problem(str):
         problem.field = field
         problem.remedy = remedy
         problem.effect = effect
+        problem.cause_title = title
         problem.patch = json.loads(json.dumps(patch or {}))  # the record must be able to store it
         return problem
 
@@ -172,6 +176,7 @@ def evaluate_object(
                 remedy=problem.remedy,
                 field=problem.field,
                 code=problem.code,
+                title=problem.cause_title,
             )
             results.append(replace(finding, fix=fix_for(obj, problem, build_fix)))
     except NotEvaluated as reason:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from pytest_k8sha.core.registry import ExtensionPoint
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.twin.resources import is_built_in
@@ -11,6 +10,7 @@ from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.permissions import FIXTURES
@@ -18,13 +18,15 @@ from pytest_k8sha.rules.workloads.health import findings, unknown_status
 from pytest_k8sha.suites.availability import cluster_state, control_sets
 
 if TYPE_CHECKING:
-    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.health.state import ClusterState
 
-STATUS_RULES: ExtensionPoint[Callable[[ClusterState, list[Finding]], Iterable[Finding]]] = ExtensionPoint("AddOn.status_rules", Callable)
+STATUS_RULES: ExtensionPoint[Callable[[ClusterState, list[Finding]], Iterable[Finding]]] = (
+    ExtensionPoint("AddOn.status_rules", Callable)
+)
 
 _READS = (
     *FIXTURES["inventory"],
@@ -73,7 +75,13 @@ def _broken(name: str, code: str, title: str) -> Cause:
         _broken("pod-unschedulable", "unschedulable", "cannot get a pod scheduled"),
         _broken("pods-evicted", "evicted", "lost pods that the kubelet evicted or rejected"),
         _broken("pods-not-created", "pods-not-created", "cannot create pods"),
-        Cause("upgrade-blocked", "maintenance", "{object} {blocks|block} the upgrade to the next minor version", code="not-upgradeable", cluster_wide=True),
+        Cause(
+            "upgrade-blocked",
+            "maintenance",
+            "{object} {blocks|block} the upgrade to the next minor version",
+            code="not-upgradeable",
+            cluster_wide=True,
+        ),
     ],
     reads=_READS,
     on_copy="configuration",

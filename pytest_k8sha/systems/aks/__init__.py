@@ -8,6 +8,10 @@ SYSTEM = System(
     "Azure Kubernetes Service",
     __name__,
     provides=[
-        AddOn(managed_namespaces=["aks-istio-*", "app-routing-system"], managed_services=[AKS],object_managers=Lazy.part(".object_managers:OBJECT_MANAGERS"),)
+        AddOn(
+            managed_namespaces=["aks-istio-*", "app-routing-system"],
+            managed_services=[AKS],
+            object_managers=Lazy.part(".object_managers:OBJECT_MANAGERS"),
+        )
     ],
 )

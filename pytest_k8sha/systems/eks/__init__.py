@@ -16,7 +16,11 @@ SYSTEM = System(
         ReadRule("vpcresources.k8s.aws", ["securitygrouppolicies"], ["tenancy"]),
     ],
     provides=[
-        AddOn(managed_services=[EKS],object_managers=Lazy.part(".object_managers:OBJECT_MANAGERS"), usage_support=Lazy.part(".usage_support:USAGE_SUPPORT")),
+        AddOn(
+            managed_services=[EKS],
+            object_managers=Lazy.part(".object_managers:OBJECT_MANAGERS"),
+            usage_support=Lazy.part(".usage_support:USAGE_SUPPORT"),
+        ),
         Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),
     ],
 )

@@ -1,6 +1,6 @@
 """The etcd checks. Each is defined in the module that implements it."""
 
-from pytest_k8sha.systems.etcd import member_checks, restore_checks
+from pytest_k8sha.systems.etcd import member_checks, restore_checks, snapshot_schedules
 
 CHECKS = [
     member_checks.check_members,  # AVL-ETC-001
@@ -14,4 +14,5 @@ CHECKS = [
     restore_checks.check_workloads_recover,  # RST-ETC-006
     restore_checks.check_data_loss,  # RST-ETC-007
     restore_checks.check_recovery_time,  # RST-ETC-008
+    snapshot_schedules.check_schedule,  # RST-ETC-009
 ]

@@ -12,7 +12,8 @@ SYSTEM = System(
         AddOn(
             namespaces=["gke-*"],
             managed_namespaces=["gke-managed-*", "gmp-system", "gmp-public", "gke-gmp-system"],
-            managed_services=[GKE],object_managers=Lazy.part(".object_managers:OBJECT_MANAGERS"),
+            managed_services=[GKE],
+            object_managers=Lazy.part(".object_managers:OBJECT_MANAGERS"),
             node_bound_pods=Lazy.part(".node_bound_pods:NODE_BOUND_PODS"),
         ),
         Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),

@@ -11,7 +11,9 @@ SYSTEM = System(
             default_permissions=Lazy.part(".default_permissions:DEFAULT_PERMISSIONS"),
             managed_namespaces=["openshift-*"],
             node_bound_pods=Lazy.part(".node_bound_pods:NODE_BOUND_PODS"),
-object_managers=Lazy.part(".object_managers:OBJECT_MANAGERS"),status_rules=Lazy.part(".status_rules:STATUS_RULES"),public_bindings=[
+            object_managers=Lazy.part(".object_managers:OBJECT_MANAGERS"),
+            status_rules=Lazy.part(".status_rules:STATUS_RULES"),
+            public_bindings=[
                 PublicBindings(
                     roles={"basic-user": ("Group system:authenticated",)},
                     subjects={

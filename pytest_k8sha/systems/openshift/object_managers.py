@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import ObjectManager, annotations_of, labels_of
 from pytest_k8sha.core.kubernetes.objects import group_of, name_of
 from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.extension import ObjectManager, annotations_of, labels_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Object
@@ -32,7 +32,10 @@ _UNMARKED = {
 """By namespace, how the names of the workloads begin that some releases do not mark."""
 _MONITORING = {
     "openshift-monitoring": ("cluster-monitoring-config", "prometheusK8s and alertmanagerMain"),
-    "openshift-user-workload-monitoring": ("user-workload-monitoring-config", "prometheus and alertmanager"),
+    "openshift-user-workload-monitoring": (
+        "user-workload-monitoring-config",
+        "prometheus and alertmanager",
+    ),
 }
 """By namespace, the ConfigMap of a monitoring stack, and its keys for the components that keep data."""
 _MONITORING_FIELDS = (

@@ -43,7 +43,9 @@ def with_failed_operators(state: ClusterState, findings: list[Finding]) -> Itera
 
         # A pod says more than the conditions of its Deployment.
         first = min(parts, key=lambda f: (_PARTS.index(_kind(f)), f.code == conditions.CODE))
-        title = f"The operator {operator.namespace}/{operator.name} has failed: {first.cause}"
+        title = (
+            f"The operator {operator.namespace}/{operator.name} reports a failure: {first.cause}"
+        )
         cause = RootCause("operator-failed", title, first.remedy, operator)
         for finding in parts:
             yield replace(finding, caused_by=cause)
@@ -91,7 +93,9 @@ def with_blocked_upgrades(state: ClusterState, findings: list[Finding]) -> Itera
     yield from findings
 
     # The ClusterVersion repeats what the cluster operators report.
-    for obj in _not_upgradeable(state, "ClusterOperator") or _not_upgradeable(state, "ClusterVersion"):
+    for obj in _not_upgradeable(state, "ClusterOperator") or _not_upgradeable(
+        state, "ClusterVersion"
+    ):
         yield Finding.failed(
             obj,
             conditions.describe(condition(obj, "Upgradeable")),
@@ -114,4 +118,9 @@ def _not_upgradeable(state: ClusterState, kind: str) -> list[Object]:
     return blocking
 
 
-STATUS_RULES = [without_copies, with_failed_operators, with_disconnected_updates, with_blocked_upgrades]
+STATUS_RULES = [
+    without_copies,
+    with_failed_operators,
+    with_disconnected_updates,
+    with_blocked_upgrades,
+]

@@ -6,7 +6,8 @@ from collections.abc import Iterable, Iterator
 from functools import cache
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.conditions import is_condition_outdated
+from pytest_k8sha.core.kubernetes.conditions import conditions_of, is_condition_outdated
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.extension import Cause, Problem, Scope, check, condition, resource_check
 from pytest_k8sha.rules.lint.engine.finding import severity_of
 from pytest_k8sha.rules.workloads.results import require
@@ -18,6 +19,8 @@ if TYPE_CHECKING:
 
 CONTROLS = ["SOC2:CC7.2", "ISO-27001:A.8.16", "NIST-800-53r5:SI-4", "DORA:10"]
 
+_NO_VOLUME = "{object} {has|have} no persistent volume: each pod loses its data when it is replaced"
+_STATEFUL_SET_PREFIXES = {"Prometheus": "prometheus", "ThanosRuler": "thanos-ruler"}
 _RESOURCES = {
     "PodMonitor": ("v1", "podmonitors"),
     "Prometheus": ("v1", "prometheuses"),
@@ -62,19 +65,21 @@ def _in_namespaces(scope: Scope, namespaces: list[str], *kinds: str) -> list[Obj
     return objects
 
 
-def _problems(mistakes: Iterable[Finding]) -> list[Problem]:
+def _problems(mistakes: Iterable[Finding], field: str = "") -> list[Problem]:
     """Returns the errors, and the warnings that are certain when all objects of the cluster are known."""
     problems = []
     for mistake in mistakes:
         certain_severity = "warning" if mistake.rule is UNUSED else "error"
         if severity_of(mistake) == certain_severity or mistake.code == "histogram-without-le":
-            problems.append(Problem(mistake.seen, mistake.code, remedy=mistake.remedy))
+            problems.append(Problem(mistake.seen, mistake.code, field, remedy=mistake.remedy))
     return problems
 
 
 def _report(judge: Judge, obj: Object, problems: list[Problem], passed_message: str) -> None:
     for problem in problems:
-        judge.failed(obj, seen=str(problem), remedy=problem.remedy, code=problem.code)
+        judge.failed(
+            obj, seen=str(problem), remedy=problem.remedy, code=problem.code, field=problem.field
+        )
     if not problems:
         judge.passed(obj, passed_message)
 
@@ -106,7 +111,7 @@ def check_rules(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     scope = _scope(cluster)
     for obj in _in_namespaces(scope, namespaces, "PrometheusRule"):
         mistakes = list(operator_rules.rule_mistakes(obj, scope))
-        _report(judge, obj, _problems(mistakes), "no rule has an error")
+        _report(judge, obj, _problems(mistakes, "spec.groups"), "no rule has an error")
         for mistake in mistakes:
             if mistake.rule is NOT_ANALYZED:
                 judge.skipped(obj, mistake.seen)
@@ -188,7 +193,13 @@ def check_redundancy(prometheus: Object) -> Iterator[Problem]:
         remedy = (
             "add spec.storage.volumeClaimTemplate; the pods restart and lose their current data"
         )
-        yield Problem("its data is lost with its pod", "no-volume", "spec.storage", remedy=remedy)
+        yield Problem(
+            "its data is lost with its pod",
+            "no-volume",
+            "spec.storage",
+            remedy=remedy,
+            title=_NO_VOLUME,
+        )
 
 
 @check(
@@ -203,13 +214,14 @@ def check_redundancy(prometheus: Object) -> Iterator[Problem]:
     causes=[
         Cause("prometheus-cannot-alert", "broken", "{object} cannot be relied on to send alerts")
     ],
+    reads=["statefulsets.apps"],
 )
 def check_servers(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     """The check fails if a Prometheus or ThanosRuler is not available or not reconciled, or has
     alerts but no Alertmanager.
 
     A server that is scaled to zero is skipped. One that is paused, and has no other problem, is
-    inconclusive.
+    inconclusive. Older operators write no conditions; the server's StatefulSets must then be ready.
     """
     from pytest_k8sha.systems.prometheus import operator_rules
 
@@ -220,7 +232,7 @@ def check_servers(cluster: Cluster, namespaces: list[str], judge: Judge) -> None
             continue
 
         problems = [
-            *status_problems(server),
+            *_availability_problems(cluster, server),
             *_problems(operator_rules.server_mistakes(server, scope)),
         ]
         if not problems and (server.get("spec") or {}).get("paused"):
@@ -228,7 +240,27 @@ def check_servers(cluster: Cluster, namespaces: list[str], judge: Judge) -> None
                 server, "it is paused, so the operator applies no change to its spec or its rules"
             )
             continue
-        _report(judge, server, problems, "it is available and reconciled")
+        _report(judge, server, problems, "it is available, and reports no failure")
+
+
+def _availability_problems(cluster: Cluster, server: Object) -> Iterator[Problem]:
+    # Older operators write no conditions. Without a StatefulSet either, no operator has seen the server.
+    stateful_sets = [] if conditions_of(server) else _stateful_sets_of(cluster, server)
+    if not stateful_sets:
+        yield from status_problems(server)
+
+    for stateful_set in stateful_sets:
+        ready = value_at(stateful_set, "status.readyReplicas") or 0
+        replicas = stateful_set["spec"].get("replicas", 1)
+        if ready < replicas:
+            message = f"StatefulSet {name_of(stateful_set)} has {ready} of {replicas} pods ready"
+            yield Problem(message, "not-available", remedy="read the events and logs of its pods")
+
+
+def _stateful_sets_of(cluster: Cluster, server: Object) -> list[Object]:
+    name = f"{_STATEFUL_SET_PREFIXES[server['kind']]}-{name_of(server)}"
+    candidates = cluster.snapshot.current("apps/v1", "StatefulSet", server["metadata"]["namespace"])
+    return [obj for obj in candidates if name_of(obj).partition("-shard-")[0] == name]
 
 
 def status_problems(server: Object) -> Iterator[Problem]:
@@ -249,4 +281,35 @@ def status_problems(server: Object) -> Iterator[Problem]:
             yield Problem("the operator has not applied its current spec", "not-reconciled")
 
 
-CHECKS = [check_rules, check_loaded, check_redundancy, check_servers]
+@check(
+    "AVL-PRM-005",
+    "Every Alertmanager keeps its silences on a persistent volume",
+    severity="medium",
+    impact="observe",
+    why="If all its pods are replaced at once, every silence ends, and notifications are sent again.",
+    remedy="Add spec.storage.volumeClaimTemplate to the Alertmanager object; its pods restart.",
+    controls=CONTROLS,
+    requires=[f"kind:prometheuses.{GROUP}"],
+    causes=[Cause("prometheus-not-redundant")],
+    reads=["statefulsets.apps"],
+    needs_cluster="the StatefulSets that the operator generates",
+)
+def check_silences(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
+    """The check reads the StatefulSets that the Prometheus Operator generates for Alertmanagers."""
+    alertmanagers = []
+    for namespace in namespaces or [""]:
+        for stateful_set in cluster.snapshot.current("apps/v1", "StatefulSet", namespace):
+            selector = value_at(stateful_set, "spec.selector.matchLabels") or {}
+            if name_of(stateful_set) == f"alertmanager-{selector.get('alertmanager')}":
+                alertmanagers.append(stateful_set)
+    require(alertmanagers, "Alertmanager")
+
+    for stateful_set in alertmanagers:
+        if value_at(stateful_set, "spec.volumeClaimTemplates"):
+            judge.passed(stateful_set, "it has a persistent volume")
+        else:
+            seen = "its silences are lost if all its pods are replaced at once"
+            judge.failed(stateful_set, seen, code="no-volume", title=_NO_VOLUME)
+
+
+CHECKS = [check_rules, check_loaded, check_redundancy, check_servers, check_silences]

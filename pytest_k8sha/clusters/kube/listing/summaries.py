@@ -53,7 +53,9 @@ def summarize(obj: Object, api_version: str, kind: str) -> Object:
     metadata["annotations"] = {key: value for key, value in annotations if value in _SWITCHES}
     labels = labels_of(obj).items()
     # A label without a value marks the object as a part of something, such as an operator.
-    metadata["labels"] = {key: value for key, value in labels if not value or key.endswith(SCHEDULE_LABELS)}
+    metadata["labels"] = {
+        key: value for key, value in labels if not value or key.endswith(SCHEDULE_LABELS)
+    }
     managers = obj["metadata"].get("managedFields") or ()
     metadata["managedFields"] = [_pick(entry, ("time", "subresource")) for entry in managers]
     return {**summary, "spec": _spec(obj), "status": _status(obj["status"])}

@@ -328,18 +328,21 @@ def server_time(cluster: Cluster) -> float:
 
     Falls back to this machine's clock if the server returns no time.
     """
+    return reported_time(cluster) or _clock.epoch()
+
+
+def reported_time(cluster: Cluster) -> float | None:
+    """Like `server_time`, but None if the server returns no time, as before Kubernetes 1.28."""
     body = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}
     try:
         review = cluster.client.request(
             "POST", "/apis/authentication.k8s.io/v1/selfsubjectreviews", body=body
         )
     except ApiError:
-        return _clock.epoch()
+        return None
 
     timestamp = (review.get("metadata") or {}).get("creationTimestamp")
-    if timestamp:
-        return seconds_of(timestamp)
-    return _clock.epoch()
+    return seconds_of(timestamp) if timestamp else None
 
 
 def clock(cluster: Cluster) -> Interval:

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.kubernetes.versions import server_minor
 from pytest_k8sha.faults.probes.cluster_health import (
     control_plane,
+    lease_clock,
     managed_control_plane,
     shared_hostname,
 )
@@ -15,6 +19,9 @@ from pytest_k8sha.suites.availability import control_sets
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.judge import Judge
+
+_LEASES_SINCE = 26
+"""The minor version in which the feature gate APIServerIdentity was turned on."""
 
 
 @check(
@@ -66,6 +73,9 @@ def check_leases(cluster: Cluster, judge: Judge) -> None:
     """
     now = control_plane.server_time(cluster)
     leases = control_plane.identity_leases(cluster)
+    if not leases and server_minor(cluster.capabilities.version) < _LEASES_SINCE:
+        raise NotEvaluated(f"API servers have no Leases before Kubernetes 1.{_LEASES_SINCE}")
+
     service = managed_control_plane.find(cluster)
     if service:
         judge.add(managed_control_plane.judge_identities(service, leases, now))
@@ -77,7 +87,8 @@ def check_leases(cluster: Cluster, judge: Judge) -> None:
     if sharing:
         judge.add(shared_hostname.judge_identities(servers, sharing, leases, now))
     else:
-        judge.add(control_plane.judge_identities(servers, leases, now))
+        judge_at = partial(control_plane.judge_identities, servers, leases)
+        judge.add(lease_clock.confirmed(cluster, judge_at, now))
 
 
 @check(

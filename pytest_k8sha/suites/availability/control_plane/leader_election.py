@@ -19,7 +19,12 @@ from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.faults.chaos.engines.control_plane import DONE, MembersEngine
 from pytest_k8sha.faults.chaos.experiment import Experiment
 from pytest_k8sha.faults.chaos.spec import experiment_spec
-from pytest_k8sha.faults.probes.cluster_health import canary, control_plane, managed_control_plane
+from pytest_k8sha.faults.probes.cluster_health import (
+    canary,
+    control_plane,
+    lease_clock,
+    managed_control_plane,
+)
 from pytest_k8sha.faults.probes.cluster_health.leader_leases import judge_leaders
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
@@ -144,11 +149,30 @@ def check_leaders_elected(cluster: Cluster, judge: Judge) -> None:
     static control-plane pod with `--leader-elect=false`.
 
     Lease durations that a managed service or OpenShift's operator sets are not checked.
+    A single control plane node needs no election: k3s with SQLite and minikube turn it off.
     """
     service = managed_control_plane.find(cluster)
     leases, now = renewed_leases(cluster)
-    judge.add(judge_leaders(leases, now, operator=service.name if service else ""))
-    judge_flags(judge, filter(is_mirror_pod, cluster.snapshot.list("v1", "Pod", "kube-system")))
+
+    is_alone = _has_one_server(cluster)
+    for name in [name for name, lease in leases.items() if lease is None and is_alone]:
+        reason = "it has no Lease, and needs none on the only control plane node"
+        judge.not_applicable(ObjectRef.for_name(name), reason)
+        del leases[name]
+
+    judge_at = partial(judge_leaders, leases, operator=service.name if service else "")
+    judge.add(lease_clock.confirmed(cluster, judge_at, now))
+
+    if not is_alone:
+        pods = cluster.snapshot.list("v1", "Pod", "kube-system")
+        judge_flags(judge, filter(is_mirror_pod, pods))
+
+
+def _has_one_server(cluster: Cluster) -> bool:
+    with suppress(RequestError):  # without the nodes, the stricter rule applies
+        nodes = cluster.snapshot.current("v1", "Node")
+        return sum(map(node_roles.runs_api_server, nodes)) == 1
+    return False
 
 
 def judge_flags(judge: Judge, pods: Iterable[Mapping[str, Any]]) -> None:

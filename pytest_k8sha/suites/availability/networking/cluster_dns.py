@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import durations
-from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated
+from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.core.model import ObjectRef
@@ -27,14 +27,11 @@ from pytest_k8sha.faults.probes.pod_target import inside
 from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.workloads import inventory
-from pytest_k8sha.rules.workloads.fixes import replicas, spreading
-from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable
 from pytest_k8sha.suites.availability import control_sets
+from pytest_k8sha.suites.availability.networking.dns_advice import Advice, DnsAdvice
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.core.fix import Fix
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.faults.probes.traffic_thresholds import Thresholds, TrialThreshold
     from pytest_k8sha.rules.judge import Judge
@@ -117,40 +114,36 @@ def judge_places(cluster: Cluster, judge: Judge) -> None:
     pod_nodes = sorted({pod["spec"]["nodeName"] for pod in server.ready})
     placement = f"{ready} ready pods on {', '.join(pod_nodes) or 'no node'}"
 
-    fix = _spread_fix(cluster, server, "node") if ready == 1 else None
+    advice = DnsAdvice(cluster, server.service, server.ready)
     judge.that(
         ready >= 2,
         server.ref,
         seen=placement,
         rule="the cluster DNS has at least two ready pods",
-        remedy="run at least two ready replicas of the DNS server, on different nodes",
         cause=f"{ready} ready pods",
         code=f"too-few-ready-pods:{ready}",
-        fix=fix,
+        **(advice.add_replica() if ready < 2 else Advice()),
     )
     if ready < 2:
         return
 
-    fix = _spread_fix(cluster, server, "node") if len(pod_nodes) == 1 else None
     judge.that(
         len(pod_nodes) >= 2,
         f"{server.subject} over nodes",
         seen=placement,
         rule="its pods are on two nodes or more",
-        remedy="give the CoreDNS Deployment a topologySpreadConstraint on kubernetes.io/hostname, and restart it: "
-        "its anti-affinity is only preferred, so both pods land on the first node of a new cluster",
         cause=f"its ready pods are on {'one' if pod_nodes else 'no'} node",
         name=server.subject,
         code=f"too-few-nodes:{len(pod_nodes)}",
-        fix=fix,
         about=server,
+        **(advice.spread("node") if len(pod_nodes) == 1 else Advice()),
     )
 
-    _judge_zones(cluster, judge, server, nodes, pod_nodes)
+    _judge_zones(advice, judge, server, nodes, pod_nodes)
 
 
 def _judge_zones(
-    cluster: Cluster,
+    advice: DnsAdvice,
     judge: Judge,
     server: NameServer,
     nodes: Iterable[Object],
@@ -169,7 +162,6 @@ def _judge_zones(
         return
 
     pod_zones = {zone_by_node[name] for name in pod_nodes if name in zone_by_node}
-    fix = _spread_fix(cluster, server, "zone") if len(pod_zones) == 1 else None
     judge.that(
         len(pod_zones) >= 2,
         subject,
@@ -177,41 +169,9 @@ def _judge_zones(
         cause=f"its ready pods are in {'one' if pod_zones else 'no'} zone",
         name=server.subject,
         code=f"too-few-zones:{len(pod_zones)}",
-        fix=fix,
         about=server,
+        **(advice.spread("zone") if len(pod_zones) == 1 else Advice()),
     )
-
-
-def _spread_fix(cluster: Cluster, server: NameServer, domain: str) -> Fix | None:
-    """Returns the fix that adds a replica, or spreads the replicas over nodes or zones.
-
-    There is none where a cloud provider's add-on manager or a DNS autoscaler would revert the
-    change.
-    """
-    try:
-        system = inventory.read(cluster, [NAMESPACE])
-        workloads = [
-            workload
-            for workload in system.workloads
-            if server.service in system.services_of(workload)
-        ]
-        has_autoscaler = any(
-            "dns" in workload.name and "autoscaler" in workload.name
-            for workload in system.workloads
-        )
-        if (
-            len(workloads) != 1
-            or not is_editable(workloads[0])
-            or managed_control_plane.find(cluster)
-        ):
-            return None
-        if workloads[0].replicas > 1:
-            return spreading.over(Planner(system), workloads[0], domain)
-        if has_autoscaler:
-            return None
-        return replicas.scale_up(Planner(system), workloads[0])
-    except ApiError:
-        return None
 
 
 @contextmanager

@@ -1,0 +1,137 @@
+"""How to add or spread the pods of the cluster DNS. That depends on what manages and scales its Deployment."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import cached_property
+from typing import TYPE_CHECKING, TypedDict
+
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.finding import RootCause
+from pytest_k8sha.core.kubernetes.flags import command_line, flag_value
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
+from pytest_k8sha.faults.probes.cluster_health import managed_control_plane
+from pytest_k8sha.rules.workloads import inventory, managers
+from pytest_k8sha.rules.workloads.fixes import replicas, spreading
+from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.add_ons import ObjectManager
+    from pytest_k8sha.core.fix import Fix
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
+
+
+class Advice(TypedDict, total=False):
+    """The details of a finding that say what to do."""
+
+    remedy: str
+    fix: Fix | None
+    caused_by: RootCause | None
+
+
+@dataclass
+class DnsAdvice:
+    """The advice for the Service of the cluster DNS and its ready pods. It reads the workloads on first use."""
+
+    cluster: Cluster
+    service: Object
+    pods: list[Object]
+
+    def add_replica(self) -> Advice:
+        """Returns the advice for fewer than two ready pods."""
+        workload = self._workload
+        if workload is None:
+            return Advice(
+                remedy="run at least two ready replicas of the DNS server, on different nodes"
+            )
+        if len(self.pods) < workload.replicas:
+            return Advice(remedy=f"repair the pods of {workload.ref} that are missing or not ready")
+
+        autoscaler = self._autoscaler()
+        if autoscaler:
+            return Advice(remedy=self._raise_minimum(autoscaler))
+
+        remedy = f"run at least two replicas of {workload.ref}"
+        manager = self._manager_of(workload)
+        if manager:
+            return Advice(
+                remedy=manager.remedies.get("single-replica")
+                or managers.in_settings(remedy, manager)
+            )
+
+        if self.pods and self._may_patch(workload):
+            return Advice(remedy=remedy, fix=replicas.scale_up(Planner(self._system), workload))
+        return Advice(remedy=remedy)
+
+    def spread(self, domain: str) -> Advice:
+        """Returns the advice for ready pods that share a ``node`` or a ``zone``."""
+        workload = self._workload
+        if workload is None:
+            return Advice(remedy=f"run the pods of the DNS server in two or more {domain}s")
+
+        manager = self._manager_of(workload)
+        fix = None
+        if manager:
+            remedy = managers.move_one_pod(self.pods, manager)
+        else:
+            key = HOSTNAME if domain == "node" else ZONE
+            remedy = f"give {workload.ref} a required topology spread constraint on {key}"
+            if self._may_patch(workload):
+                fix = spreading.over(Planner(self._system), workload, domain)
+
+        # A rehearsal reports the same pods under their workload.
+        nodes = {pod["spec"]["nodeName"] for pod in self.pods}
+        place = "on one node" if len(nodes) == 1 else "in one zone"
+        title = f"The cluster DNS, {workload.namespace}/{workload.name}, runs all replicas {place}"
+        cause = RootCause(managers.COLOCATED, title, remedy, workload.ref)
+        return Advice(remedy=remedy, fix=fix, caused_by=cause)
+
+    @cached_property
+    def _system(self) -> Inventory:
+        return inventory.read(self.cluster, [self.service["metadata"]["namespace"]])
+
+    @cached_property
+    def _workload(self) -> Workload | None:
+        """The Deployment behind the Service; None unless there is exactly one."""
+        try:
+            system = self._system
+        except ApiError:
+            return None
+
+        workloads = [w for w in system.workloads if self.service in system.services_of(w)]
+        if [workload.kind for workload in workloads] != ["Deployment"]:
+            return None
+        return workloads[0]
+
+    @cached_property
+    def _managed_service(self) -> str:
+        service = managed_control_plane.find(self.cluster)
+        return service.name if service else ""
+
+    def _manager_of(self, workload: Workload) -> ObjectManager | None:
+        return managers.manager_of(workload.obj, self._managed_service)
+
+    def _may_patch(self, workload: Workload) -> bool:
+        # A cloud provider may also replace an add-on that it does not mark.
+        return is_editable(workload) and not self._managed_service
+
+    def _autoscaler(self) -> Workload | None:
+        for workload in self._system.workloads:
+            if "dns" in workload.name and "autoscaler" in workload.name and workload.replicas:
+                return workload
+        return None
+
+    def _raise_minimum(self, autoscaler: Workload) -> str:
+        """The cluster-proportional-autoscaler reads a ConfigMap, which GKE and AKS leave to their users."""
+        remedy = f"have {autoscaler.ref} keep at least two replicas"
+        manager = self._manager_of(autoscaler)
+        if manager and manager.settings:
+            return managers.in_settings(remedy, manager)
+
+        arguments = [
+            word for container in autoscaler.containers for word in command_line(container)
+        ]
+        name = flag_value(arguments, "--configmap")
+        return f"{remedy}, in its ConfigMap {name}" if name else remedy
