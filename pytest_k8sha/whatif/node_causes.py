@@ -9,16 +9,12 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding, RootCause
 from pytest_k8sha.rules.workloads.pod_placement import shared_nodes
-from pytest_k8sha.rules.workloads.root_causes import SINGLE_NODE
 from pytest_k8sha.rules.workloads.scheduler.topology import Topology
 from pytest_k8sha.whatif import verdicts
 from pytest_k8sha.whatif.outcomes import CAPACITY, ScenarioOutcome, Shortage
 
 if TYPE_CHECKING:
     from pytest_k8sha.whatif.replicas import Source
-
-_NO_OTHER_NODE = {"control-plane", "node-affinity", "tolerates-lost-node"}
-"""The cause codes that the loss of the only node leads to."""
 
 
 def add(
@@ -32,9 +28,7 @@ def add(
 
     for finding in findings:
         cause = finding.caused_by
-        if len(source.nodes) == 1 and finding.code in _NO_OTHER_NODE:
-            cause = SINGLE_NODE
-        elif finding.code in {CAPACITY, "too-few-nodes"}:
+        if finding.code in {CAPACITY, "too-few-nodes"}:
             cause = shortage
         elif finding.code == verdicts.COLOCATED:
             cause = shared.get(finding.subject)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.commands import command
@@ -16,18 +16,12 @@ from pytest_k8sha.core.kubernetes.pod_status import (
     is_terminated,
 )
 from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.workloads.pod_specs.pod_references import CLUSTER_SCOPED, Reference
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.workloads.model import Inventory, Workload
-
-SINGLE_NODE = RootCause(
-    "single-node",
-    "The cluster has a single node: every workload stops when it fails or restarts",
-    "add two nodes, or accept the outage and keep backups outside the cluster; on one node, more replicas and "
-    "spread constraints do not help",
-)
 
 
 def shared_node(name: str) -> RootCause:
@@ -41,28 +35,34 @@ def shared_node(name: str) -> RootCause:
     )
 
 
-def dead_node(node: Object) -> RootCause:
-    """Returns the cause for a node that is not ready."""
-    name = name_of(node)
-    if condition(node, "Ready").get("status") == "False":
-        describe = command("kubectl describe node {}", name)
-        title = f"Node {name} is not ready"
+def dead_nodes(nodes: Sequence[Object]) -> RootCause:
+    """Returns the cause for all nodes of a cluster that are not ready. Nodes that fail together are one incident."""
+    names = sorted(map(name_of, nodes))
+    if any(condition(node, "Ready").get("status") == "False" for node in nodes):
+        describe = command("kubectl describe node {}", names[0])
+        reason = ""
         remedy = f"repair the component that the condition Ready names in `{describe}`"
     else:
-        title = f"Node {name} is not ready: its kubelet does not post the node status"
+        reason = ": the kubelet does not post the node status"
         remedy = (
             "start the machine or its kubelet, or restore its network; if it is gone for good, make sure that it "
             "is powered off, and then delete the Node, so that its pods are replaced"
         )
-    return RootCause("node-not-ready", title, remedy, ObjectRef("Node", name))
+
+    if len(names) > 1:
+        title = f"{len(names)} nodes are not ready ({listed(names)}){reason}"
+        return RootCause("nodes-not-ready", title, remedy)
+
+    ref = ObjectRef("Node", names[0])
+    return RootCause("node-not-ready", f"{ref} is not ready{reason}", remedy, ref)
 
 
 def dead_node_of(pods: Iterable[Object], nodes: Iterable[Object]) -> RootCause | None:
-    """Returns the cause if all unready pods of a workload are on one of the ``nodes``, and that is not ready."""
-    dead_nodes = {name_of(node): node for node in nodes if not is_ready(node)}
+    """Returns the cause if all unready pods of a workload are on those of the ``nodes`` that are not ready."""
+    dead = [node for node in nodes if not is_ready(node)]
     unready = [pod for pod in pods if not (is_ready(pod) or is_terminated(pod))]
     names = {pod["spec"].get("nodeName", "") for pod in unready}
-    if len(names) != 1 or not names <= dead_nodes.keys():
+    if not names or not names.issubset(map(name_of, dead)):
         return None
 
     # A pod keeps the last status that its kubelet posted. One that was failing then has a fault of its own.
@@ -70,7 +70,7 @@ def dead_node_of(pods: Iterable[Object], nodes: Iterable[Object]) -> RootCause |
         reasons = {state.get("reason") for state in container_states(pod, "waiting")}
         if reasons & {"CrashLoopBackOff", *CANNOT_START}:
             return None
-    return dead_node(dead_nodes[names.pop()])
+    return dead_nodes(dead)
 
 
 def dead_node_of_workload(inventory: Inventory, workload: Workload) -> RootCause | None:

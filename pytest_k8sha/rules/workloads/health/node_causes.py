@@ -13,7 +13,7 @@ from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.core.finding import RootCause
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes import pod_resources
-from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.model import ObjectRef
@@ -43,19 +43,17 @@ def find(state: ClusterState, symptoms: Symptoms) -> dict[Identity, RootCause]:
 
 
 def _of_dead_nodes(state: ClusterState, symptoms: Symptoms) -> dict[Identity, RootCause]:
-    causes = {}
-    dead = []
-    for (subject, code), (symptom, *_) in symptoms.items():
-        if code == "node-not-ready":
-            dead.append(symptom.obj)
-            causes[subject, code] = root_causes.dead_node(symptom.obj)
-    if not dead:
+    of_nodes = [(subject, code) for subject, code in symptoms if code == "node-not-ready"]
+    if not of_nodes:
         return {}
+
+    dead = [node for node in state.of_kind("", "Node") if not is_ready(node)]
+    causes = dict.fromkeys(of_nodes, root_causes.dead_nodes(dead))
 
     pods = grouped((state.subject_of(pod), pod) for pod in state.of_kind("", "Pod"))
     for subject, code in symptoms:
         cause = root_causes.dead_node_of(pods.get(subject, ()), dead)
-        if cause and code == conditions.CODE:
+        if cause and code in {conditions.CODE, "deletion-stuck"}:
             causes[subject, code] = cause
     return causes
 

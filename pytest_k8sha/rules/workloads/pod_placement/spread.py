@@ -8,11 +8,11 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.finding import Finding, RootCause
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.selectors import text
@@ -39,7 +39,7 @@ from pytest_k8sha.rules.workloads.pod_placement.spread_remedies import (
     spread_remedy,
     terms_over,
 )
-from pytest_k8sha.rules.workloads.remedies import for_any_kind
+from pytest_k8sha.rules.workloads.remedies import for_any_kind, workload_of
 from pytest_k8sha.rules.workloads.scaling import shared_claims
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import (
     CONSTRAINTS,
@@ -73,6 +73,11 @@ ZONES_UNKNOWN = "it is not known whether the cluster has two zones"
 _Totals = dict[tuple[int, str], tuple[int, Counter[str]]]
 """Caches the replicas and the ready pods by domain of all workloads of a budget."""
 
+_ON_AT_MOST_ONE_NODE = {
+    "replicas-colocated:node",
+    "no-replica-remains:node",
+    "no-ready-replica:node",
+}
 _ZONE_CODES = (
     "spread-not-enforced",
     "spread-selector-mismatch",
@@ -295,10 +300,18 @@ def check_placement(inventory: Inventory, judge: Judge) -> None:
 def placement(inventory: Inventory) -> Iterator[Finding]:
     """The ready replicas of each workload run on two or more nodes, and in two or more zones."""
     topology = Topology(inventory)
+    return _with_root_causes(topology, _over_places(topology, _judge_placement))
+
+
+def _with_root_causes(topology: Topology, findings: Iterable[Finding]) -> Iterator[Finding]:
+    """Names the node that causes a failure: one that is not ready, or that runs all replicas of several workloads."""
+    inventory = topology.inventory
     shared = shared_nodes.causes(topology)
-    for finding in _over_places(topology, _judge_placement):
-        if finding.is_failed and finding.code == "replicas-colocated:node":
-            yield replace(finding, caused_by=finding.caused_by or shared.get(finding.name))
+    for finding in findings:
+        workload = workload_of(inventory, finding) if finding.is_failed else None
+        if workload and finding.code in _ON_AT_MOST_ONE_NODE:
+            dead_node = root_causes.dead_node_of_workload(inventory, workload)
+            yield replace(finding, caused_by=shared.get(str(workload), dead_node))
         else:
             yield finding
 
@@ -335,7 +348,6 @@ def _judge_placement(topology: Topology, workload: Workload, key: str) -> Findin
         cause=cause,
         code=f"{code}:{domain}",
         symptom_of="" if is_spread else _underlying_cause(topology, workload, key),
-        caused_by=None if is_spread else _root_cause(topology, workload, key, counts),
     )
 
 
@@ -369,6 +381,11 @@ def losses(inventory: Inventory) -> Iterator[Finding]:
     """After the loss of any node or zone, the ``minAvailable`` of the budget and at least one replica remain ready.
     Reports each workload once, with its worst loss."""
     topology = Topology(inventory)
+    return _with_root_causes(topology, _judge_losses(topology))
+
+
+def _judge_losses(topology: Topology) -> Iterator[Finding]:
+    inventory = topology.inventory
     totals = _Totals()
     for workload in inventory.scalable:
         reason = inventory.redundancy_exemption(workload)
@@ -425,19 +442,7 @@ def _judge_loss(topology: Topology, workload: Workload, key: str, totals: _Total
         cause=cause,
         code=f"{code}:{domain}",
         symptom_of="" if remaining else _underlying_cause(topology, workload, key),
-        caused_by=None if remaining else _root_cause(topology, workload, key, counts),
     )
-
-
-def _root_cause(
-    topology: Topology, workload: Workload, key: str, counts: Counter[str]
-) -> RootCause | None:
-    """Returns the cause if the nodes explain why the ready replicas are on at most one of them."""
-    if key == ZONE:
-        return None
-    if counts and len(topology.nodes) == 1:
-        return root_causes.SINGLE_NODE
-    return root_causes.dead_node_of_workload(topology.inventory, workload)
 
 
 def _underlying_cause(topology: Topology, workload: Workload, key: str) -> str:

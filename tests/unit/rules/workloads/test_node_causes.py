@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pytest_k8sha.core.durations import DAY
-from tests.unit.rules.workloads.test_health import HOUR, ago, conditions, judged, make
+from tests.unit.rules.workloads.test_health import HOUR, ago, conditions, judged, make, problems_of
 
 PROBE = {"livenessProbe": {"httpGet": {"port": 80}, "initialDelaySeconds": 10}}
 
@@ -130,3 +130,11 @@ def test_a_dead_node_causes_only_the_outage_of_pods_that_worked_on_it(on, state,
     found = causes(*NODES, node("dead", "Ready/Unknown"), web, pod)
 
     assert found == {"dead": "Node dead", "web": expected}
+
+
+def test_nodes_that_fail_together_are_one_problem():
+    dead = [node(name, "Ready/Unknown") for name in ("first", "second")]
+
+    (problem,) = problems_of(judged(*NODES, *dead))
+
+    assert {part.object for part in problem.parts} == {"Node first", "Node second"}
