@@ -9,11 +9,14 @@ from typing import TYPE_CHECKING, TypedDict
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import RootCause
 from pytest_k8sha.core.kubernetes.flags import command_line, flag_value
+from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.faults.probes.cluster_health import managed_control_plane
 from pytest_k8sha.rules.workloads import inventory, managers
 from pytest_k8sha.rules.workloads.fixes import replicas, spreading
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable
+from pytest_k8sha.rules.workloads.pod_placement import shared_nodes
+from pytest_k8sha.rules.workloads.scheduler.topology import Topology
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -85,8 +88,18 @@ class DnsAdvice:
         nodes = {pod["spec"]["nodeName"] for pod in self.pods}
         place = "on one node" if len(nodes) == 1 else "in one zone"
         title = f"The cluster DNS, {workload.namespace}/{workload.name}, runs all replicas {place}"
-        cause = RootCause(managers.COLOCATED, title, remedy, workload.ref)
+        shared_node = self._shared_node(workload) if len(nodes) == 1 else None
+        cause = shared_node or RootCause(managers.COLOCATED, title, remedy, workload.ref)
         return Advice(remedy=remedy, fix=fix, caused_by=cause)
+
+    def _shared_node(self, workload: Workload) -> RootCause | None:
+        """Returns the cause if its node also runs all replicas of other workloads."""
+        try:
+            namespaces = self.cluster.snapshot.current("v1", "Namespace")
+            everything = inventory.read(self.cluster, list(map(name_of, namespaces)))
+        except ApiError:
+            return None
+        return shared_nodes.causes(Topology(everything)).get(str(workload))
 
     @cached_property
     def _system(self) -> Inventory:

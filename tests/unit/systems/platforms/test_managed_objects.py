@@ -164,6 +164,7 @@ def dns_advice(monkeypatch):
             services_of=lambda workload: [DNS_SERVICE] if workload.obj is dns else [],
         )
         monkeypatch.setattr(inventory, "read", lambda *_: system)
+        monkeypatch.setattr(DnsAdvice, "_shared_node", lambda *_: None)
         return DnsAdvice(cluster_of(version=version), DNS_SERVICE, list(map(ready_pod, pods)))
 
     return of
