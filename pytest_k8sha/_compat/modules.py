@@ -236,6 +236,7 @@ MODULES = {
     "clusters.kube.retries": "clusters.kube.transport.retries",
     "clusters.kube.selectors": "core.kubernetes.selectors",
     "clusters.kube.stream": "clusters.kube.streaming.stream",
+    "clusters.kube.listing.without_history": "_compat.without_history",
     "clusters.kube.summaries": "clusters.kube.listing.summaries",
     "clusters.kube.timestamps": "core.kubernetes.timestamps",
     "clusters.kube.tls": "clusters.kube.transport.tls",

@@ -25,7 +25,7 @@ def loads(raw: bytes) -> Any:
 
 
 def fingerprint(value: Any) -> bytes:
-    """Returns bytes that are equal only for equal JSON values. Unlike ``==``, they distinguish 1 from True."""
+    """Returns JSON, which is equal only for equal values. Unlike ``==``, it distinguishes 1 from True."""
     if HAS_ORJSON:
         try:
             # The concatenation makes a copy, which frees the large buffer of orjson.

@@ -64,7 +64,7 @@ class Copies:
                 other.stop()
 
         if cluster.name not in self._rehearsals:
-            snapshot = reader.read(cluster.snapshot, cluster.name)
+            snapshot = reader.read(cluster.snapshot, cluster.name, for_rehearsal=True)
             self._rehearsals[cluster.name] = Rehearsals(
                 snapshot, cluster.journal, with_patches=self._with_patches
             )

@@ -37,6 +37,7 @@ from pytest_k8sha.clusters.dependencies.settings import (
     settings,
 )
 from pytest_k8sha.clusters.dependencies.unresolved import Meaning, meaning, meaning_of_port
+from pytest_k8sha.clusters.kube.listing.config_maps import list_config_maps
 from pytest_k8sha.clusters.kube.listing.data_keys import without_masking
 from pytest_k8sha.core.errors import ApiError, KindNotServed, RequestError
 from pytest_k8sha.core.grouping import grouped
@@ -213,6 +214,8 @@ def _read_config_maps(
     client = without_masking(lists.client)
 
     def list_in(namespace: str) -> list[Object]:
+        if not namespace:
+            return list_config_maps(lists, keep_used)
         return client.resource("v1", "ConfigMap").list(namespace, each_page=keep_used)
 
     used = _list_kind("ConfigMap", list_in, namespaces, gaps)

@@ -24,7 +24,8 @@ SMALL_PAGE = 200
 _STRICT = {"fieldValidation": "Strict", "fieldManager": FIELD_MANAGER}
 
 
-def _storage_key(item: Object) -> str:
+def storage_key(item: Object) -> str:
+    """Returns the text by which etcd sorts the objects of a kind."""
     meta = item.get("metadata") or {}
     return f"{meta.get('namespace') or ''}/{meta.get('name')}"
 
@@ -80,7 +81,7 @@ class Resource:
             items += answer.get("items") or []
             query["continue"] = answer.get("metadata", {}).get("continue")
             if not query["continue"]:
-                return sorted(map(self._typed, items), key=_storage_key)
+                return sorted(map(self._typed, items), key=storage_key)
 
     def create(
         self, body: Mapping[str, Any], namespace: str = "", *, dry_run: bool = False

@@ -82,7 +82,8 @@ def _read(cluster: Cluster, chosen: frozenset[str]) -> Inventory:
     if any(isinstance(objects, _Forbidden) for objects in needed):
         return inventory
 
-    return owners.complete(inventory, partial(_scale, cluster, {}), is_selected)
+    scale_of = partial(_scale, cluster, {})
+    return owners.complete(inventory, scale_of, is_selected, cluster.snapshot.compressed_of_kind)
 
 
 def _require_namespaces(cluster: Cluster, chosen: frozenset[str]) -> None:

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from pytest_k8sha.clusters.kube.listing.compressed_list import UidIndex
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.image_names import image_of
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
 
     Scale = tuple[int, str]
     """A replica count and the field that holds it."""
+    ListKind = Callable[[str, str], Sequence[Object]]
 
 # Matches the keys of labels that change with each update, such as pod-template-hash.
 _REVISION = re.compile("hash|revision")
@@ -52,9 +54,11 @@ def complete(
     inventory: Inventory,
     scale_of: Callable[[Object], Scale | None],
     judged: Callable[[Object], bool] = bool,
+    list_owners: ListKind | None = None,
 ) -> Inventory:
     """The inventory with a workload for each owner of running pods. ``scale_of`` reads the scale subresource;
-    ``judged`` says whether an object is in a namespace of the inventory.
+    ``judged`` says whether an object is in a namespace of the inventory. ``list_owners`` replaces
+    ``inventory.objects`` for the kinds that own pods, which can be large.
 
     Pods belong to the highest owner that declares a replica count, or else to the top owner. A built-in workload stays
     one even if an operator owns it.
@@ -63,11 +67,11 @@ def complete(
     workloads = [*inventory.workloads, *bare]
     for (group, kind), custom in custom_kinds.by_group_and_kind().items():
         workloads = custom.add_workloads(
-            workloads, [obj for obj in _listed(inventory, group, kind) if judged(obj)]
+            workloads, [obj for obj in _listed(inventory.objects, group, kind) if judged(obj)]
         )
 
     workload_uids = {workload.uid for workload in (*inventory.workloads, *workloads)}
-    for owned in _by_owner(inventory, workload_uids, scale_of):
+    for owned in _by_owner(inventory, workload_uids, scale_of, list_owners or inventory.objects):
         workloads += _workloads(inventory, owned)
 
     # A new inventory has to build its indexes again, so keep this one if nothing was added.
@@ -81,16 +85,16 @@ def complete(
     return replace(inventory, replica_groups=groups)
 
 
-def _listed(inventory: Inventory, group: str, kind: str) -> list[Object]:
+def _listed(list_kind: ListKind, group: str, kind: str) -> Sequence[Object]:
     """Lists a kind. Empty if that fails, even because of a conversion webhook: its pods are then counted instead."""
     try:
-        return inventory.objects(group, kind)
+        return list_kind(group, kind)
     except ApiError:
         return []
 
 
 def _chain(
-    by_uid: Callable[[str, str], Mapping[str, Object]], reference: Mapping[str, Any], namespace: str
+    by_uid: Callable[[str, str], UidIndex], reference: Mapping[str, Any], namespace: str
 ) -> list[Object]:
     """An owner and its owners. The chain ends at an object that cannot be read, which has metadata only."""
     chain: list[Object] = []
@@ -120,13 +124,16 @@ def _runs_pods(reference: Mapping[str, Any]) -> bool:
 
 
 def _by_owner(
-    inventory: Inventory, workload_uids: set[str], scale_of: Callable[[Object], Scale | None]
+    inventory: Inventory,
+    workload_uids: set[str],
+    scale_of: Callable[[Object], Scale | None],
+    list_owners: ListKind,
 ) -> list[_Owned]:
     """Groups the running pods that belong to no known workload by the object that stands for them."""
 
     @cache
-    def by_uid(group: str, kind: str) -> dict[str, Object]:
-        return {obj["metadata"].get("uid"): obj for obj in _listed(inventory, group, kind)}
+    def by_uid(group: str, kind: str) -> UidIndex:
+        return UidIndex(_listed(list_owners, group, kind))
 
     replica_sets = {obj["metadata"].get("uid"): obj for obj in inventory.replica_sets}
     groups: dict[tuple[str, str], _Owned] = {}

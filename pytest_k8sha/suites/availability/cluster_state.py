@@ -6,8 +6,7 @@ from collections.abc import Callable, Collection
 from functools import cache, partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.listing import without_history
-from pytest_k8sha.clusters.kube.listing.data_keys import list_keys
+from pytest_k8sha.clusters.kube.listing.data_keys import cached_keys
 from pytest_k8sha.clusters.kube.listing.summaries import Summaries, summarize
 from pytest_k8sha.clusters.providers.twin import origin
 from pytest_k8sha.clusters.providers.twin.resources import (
@@ -21,7 +20,6 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, RequestError, UsageError
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
-from pytest_k8sha.core.registry import systems
 from pytest_k8sha.rules.workloads import inventory
 from pytest_k8sha.rules.workloads.cluster_nodes.new_nodes import NewNodes
 from pytest_k8sha.rules.workloads.health.state import ClusterState
@@ -124,33 +122,17 @@ def _list_all(lists: Snapshot, kind: Kind) -> Summaries:
     if _is_kept_whole(kind):
         return Summaries(lists.list(*key), lists.listed_at[key])
 
-    if key not in lists.summaries:
-        _cache_for_restores(lists, kind)
+    if _has_data(kind):
+        if key not in lists.summaries:
+            started = clock.epoch()
+            lists.summaries[key] = Summaries(cached_keys(lists, kind.kind), started)
+        return lists.summaries[key]
 
-    cached = lists.cached(*key)
-    if cached is not None:
-        return Summaries([summarize(obj, *key) for obj in cached], lists.listed_at[key])
-
-    if key not in lists.summaries:
-        started = clock.epoch()
-        if _has_data(kind):
-            objects = lists.derived(
-                (list_keys, kind.kind), partial(list_keys, lists.client, kind.kind)
-            )
-        else:
-            objects = _request(lists, kind)
-        lists.summaries[key] = Summaries(objects, started)
-    return lists.summaries[key]
+    summaries = [summarize(obj, *key) for obj in lists.compressed(*key)]
+    return Summaries(summaries, lists.listed_at[key])
 
 
-def _cache_for_restores(lists: Snapshot, kind: Kind) -> None:
-    if kind.qualified in without_history.RESOURCES:
-        without_history.objects_of(lists, kind)
-    elif not _read_for_restores().isdisjoint({kind.qualified, f"*.{kind.group}"}):
-        lists.list(kind.api_version, kind.kind)
-
-
-def _request(lists: Snapshot, kind: Kind, namespace: str = "") -> list[Object]:
+def _request(lists: Snapshot, kind: Kind, namespace: str) -> list[Object]:
     def reduce(page: list[Object]) -> None:
         if not _is_kept_whole(kind):
             page[:] = [summarize(obj, kind.api_version, kind.kind) for obj in page]
@@ -160,13 +142,6 @@ def _request(lists: Snapshot, kind: Kind, namespace: str = "") -> list[Object]:
 
 def _has_data(kind: Kind) -> bool:
     return kind.qualified in {"secrets", "configmaps"}
-
-
-@cache
-def _read_for_restores() -> frozenset[str]:
-    """Returns the custom resources that the restore checks need in full, and would otherwise list again."""
-    rules = [rule for system in systems() for rule in system.reads if "restore" in rule.suites]
-    return frozenset(f"{name}.{rule.api_group}" for rule in rules for name in rule.resources)
 
 
 def _is_kept_whole(kind: Kind) -> bool:

@@ -14,7 +14,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.listing.data_keys import list_keys
+from pytest_k8sha.clusters.kube.listing.data_keys import cached_keys
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError
 from pytest_k8sha.core.finding import Finding
@@ -140,7 +140,7 @@ def list_kind(cluster: Cluster, group: str, kind: str) -> list[Object]:
         if reason:
             raise Inconclusive(f"they were not copied ({reason})")
     if kind in {"Secret", "ConfigMap"}:
-        return cluster.snapshot.derived((list_keys, kind), partial(list_keys, cluster.client, kind))
+        return cached_keys(cluster.snapshot, kind)
 
     objects = cluster.snapshot.of_kind(group, kind)
     for api_version, reason in cluster.client.discovery.unavailable.items():

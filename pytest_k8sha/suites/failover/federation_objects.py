@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cache
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.kube.listing.compressed_list import CompressedList
 from pytest_k8sha.core.kubernetes.conditions import condition, is_condition_outdated
 from pytest_k8sha.core.kubernetes.objects import group_of, is_being_deleted
 from pytest_k8sha.core.safety.free_text import redact_text
@@ -37,14 +38,23 @@ def scope_of(cluster: Cluster) -> Scope:
 
     @cache
     def objects(group: str, kind: str) -> list[Object]:
-        served = next(
-            (entry for entry in cluster.kinds if (entry.group, entry.kind) == (group, kind)), None
-        )
-        if not served:
-            return []
-        return cluster.resource(served.api_version, kind).list()
+        return list(current_objects(cluster, group, kind))
 
     return Scope(objects)
+
+
+def current_objects(cluster: Cluster, group: str, kind: str) -> Sequence[Object]:
+    """Returns the objects of a kind; none if it is not served. A read-only run takes them from the cache."""
+    served = next(
+        (entry for entry in cluster.kinds if (entry.group, entry.kind) == (group, kind)), None
+    )
+    if not served:
+        return []
+
+    # The values of Secrets must not stay in the cache.
+    if cluster.snapshot.read_only and kind != "Secret":
+        return cluster.snapshot.compressed(served.api_version, kind)
+    return CompressedList.request(cluster.client, served.api_version, kind)
 
 
 def judge_objects(judge: Judge, cluster: Cluster, rules: Rules, description: str) -> None:

@@ -91,7 +91,7 @@ class Evaluation:
         # A cached list needs no request, so the log would not see that the check reads the kind.
         snapshot = self._cluster.snapshot
         unread_kinds = [kind for kind in self._cluster.kinds if kind.qualified in unread]
-        if any(snapshot.cached(kind.api_version, kind.kind) is not None for kind in unread_kinds):
+        if any(snapshot.is_cached(kind.api_version, kind.kind) for kind in unread_kinds):
             snapshot.forget()
 
         self._cluster.guard.observer = self._log

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Iterator
+from functools import cache, partial
+from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
-from pytest_k8sha.extension import Cause, Problem, check, owner_of, value_at
+from pytest_k8sha.extension import Cause, Problem, check, name_of, owner_of, value_at
 from pytest_k8sha.suites.failover.federation_objects import (
     NoStatus,
     Skipped,
+    current_objects,
     judge_objects,
     require_recent,
     unmet,
@@ -29,7 +31,34 @@ _GENERATE_ON_DEMAND = {"pullRequest", "scmProvider", "plugin", "matrix", "merge"
 """Generators that may rightly have no result, such as when no pull request is open."""
 
 
-def _applications(application_set: Object, scope: Scope) -> Iterator[Problem]:
+class _Application(NamedTuple):
+    """The state of an Application. A hub has too many to keep them whole."""
+
+    namespace: str
+    name: str
+    owner_uid: str
+    sync: str | None
+    health: str | None
+    reconciled_at: str | None
+
+
+def _read_applications(cluster: Cluster) -> list[_Application]:
+    return [
+        _Application(
+            namespace=obj["metadata"].get("namespace", ""),
+            name=name_of(obj),
+            owner_uid=owner_of(obj).get("uid", ""),
+            sync=value_at(obj, "status.sync.status"),
+            health=value_at(obj, "status.health.status"),
+            reconciled_at=value_at(obj, "status.reconciledAt"),
+        )
+        for obj in current_objects(cluster, GROUP, "Application")
+    ]
+
+
+def _applications(
+    read_all: Callable[[], list[_Application]], application_set: Object, _scope: Scope
+) -> Iterator[Problem]:
     """Finds the Applications of an ApplicationSet that are not synced or not healthy.
 
     ``status.resources`` has the state of each Application only as of the last change to the ApplicationSet.
@@ -42,9 +71,10 @@ def _applications(application_set: Object, scope: Scope) -> Iterator[Problem]:
     listed = {entry["name"] for entry in value_at(application_set, "status.resources") or []}
     metadata = application_set["metadata"]
     applications = {}
-    for name, application in scope.by_name(GROUP, "Application", metadata["namespace"]).items():
-        if name in listed or owner_of(application).get("uid", "") == metadata.get("uid"):
-            applications[name] = application
+    for application in read_all():
+        is_member = application.name in listed or application.owner_uid == metadata.get("uid")
+        if is_member and application.namespace == metadata["namespace"]:
+            applications[application.name] = application
 
     generators = {name for generator in application_set["spec"]["generators"] for name in generator}
     if not applications and not generators & _GENERATE_ON_DEMAND:
@@ -54,8 +84,8 @@ def _applications(application_set: Object, scope: Scope) -> Iterator[Problem]:
 
     pending = listed - applications.keys()
     for name, application in applications.items():
-        sync = value_at(application, "status.sync.status")
-        health = value_at(application, "status.health.status")
+        sync = application.sync
+        health = application.health
         if sync in {"OutOfSync", "Unknown"} or health in {"Degraded", "Missing"}:
             message = f"its Application {name} has the sync status {sync} and the health {health}"
             yield Problem(message, f"not-synced:{name}")
@@ -68,7 +98,7 @@ def _applications(application_set: Object, scope: Scope) -> Iterator[Problem]:
         )
 
     for name, application in applications.items():
-        reconciled_at = value_at(application, "status.reconciledAt")
+        reconciled_at = application.reconciled_at
         require_recent(reconciled_at, MAX_STATUS_AGE, f"its Application {name} was last reconciled")
 
 
@@ -131,7 +161,9 @@ def check_status(cluster: Cluster, judge: Judge) -> None:
     An ApplicationSet without a status, or with that of an earlier generation, is inconclusive. So
     is one whose Applications are not healthy yet, or were not reconciled for two days.
     """
-    judge_objects(judge, cluster, {(GROUP, "ApplicationSet"): _applications}, "ApplicationSet")
+    read_all = cache(partial(_read_applications, cluster))
+    rule = partial(_applications, read_all)
+    judge_objects(judge, cluster, {(GROUP, "ApplicationSet"): rule}, "ApplicationSet")
 
 
 CHECKS = [check_settings, check_status]

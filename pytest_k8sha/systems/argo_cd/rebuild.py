@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.kube.listing.summaries import metadata_only
 from pytest_k8sha.disaster_recovery.backup.rebuild.configuration import Configuration
 from pytest_k8sha.disaster_recovery.backup.rebuild.support import (
     AppliedObjects,
@@ -30,7 +31,7 @@ _SECRET_TYPE = "argocd.argoproj.io/secret-type"  # noqa: S105 - the name of a la
 
 
 def _declarations(objects: ClusterObjects) -> Iterator[Declaration]:
-    applications = objects.list("argoproj.io", "Application")
+    applications = objects.compressed("argoproj.io", "Application")
     for application in applications:
         ref = ObjectRef.of(application)
         # Each field of an entry is optional.
@@ -43,7 +44,8 @@ def _declarations(objects: ClusterObjects) -> Iterator[Declaration]:
         is_root = any(entry["kind"] in {"Application", "ApplicationSet"} for entry in resources)
         if len(applications) > 1 and not is_root:
             purpose = "the source and parameters of an application"
-            yield NeededObject(ref, Use.CONFIGURATION, purpose, obj=application)
+            # Its metadata tells what would recreate it.
+            yield NeededObject(ref, Use.CONFIGURATION, purpose, obj=metadata_only(application))
 
     if applications:
         yield from _settings(objects.shared(Configuration))
@@ -62,14 +64,14 @@ def _applied(application: Object, resources: list[Object]) -> Iterator[Declarati
         role = "chart repository" if value_at(source, "chart") else "Git server"
         yield NeededServer(value_at(source, "repoURL") or "", ref, role, names)
 
-    applied = set()
-    removed = set()
+    applied = []
+    removed = []
     for entry in resources:
         name = str(ObjectRef(entry["kind"], entry["name"], entry.get("namespace", "")))
         if entry.get("requiresPruning"):
-            removed.add(name)
+            removed.append(name)
         else:
-            applied.add(name)
+            applied.append(name)
 
     if resources:
         yield AppliedObjects(names[0], applied, removed)

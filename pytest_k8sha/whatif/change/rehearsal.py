@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from pathlib import Path
@@ -316,7 +316,7 @@ def _state_of(
             or obj["metadata"].get("namespace") in namespaces
         )
 
-    objects = {
+    objects: dict[str, Sequence[Object]] = {
         resource: list(filter(remains, objects)) for resource, objects in copied.objects.items()
     }
     snapshot = replace(source, objects=objects, unread=copied.unread | source.unread)

@@ -50,7 +50,11 @@ class GoodCluster:
             SimpleNamespace(group=group_of(o), kind=o["kind"], api_version="") for o in self.objects
         ]
         self.snapshot = SimpleNamespace(
-            of_kind=self.of_kind, list=self.of_kind, current=self.of_kind
+            of_kind=self.of_kind,
+            list=self.of_kind,
+            current=self.of_kind,
+            compressed=self.of_kind,
+            read_only=True,
         )
         self.client = SimpleNamespace(discovery=SimpleNamespace(unavailable={}))
         self.capabilities = SimpleNamespace(missing=lambda _: [])

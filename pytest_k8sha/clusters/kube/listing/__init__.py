@@ -1,4 +1,4 @@
-"""Lists the objects of a whole cluster once, and keeps only the fields that checks need.
+"""Lists the objects of a whole cluster once, and keeps them in little memory.
 
 Start with `list_cache`.
 """

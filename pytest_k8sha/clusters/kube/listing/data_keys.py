@@ -1,17 +1,23 @@
-"""Lists the names and keys of Secrets or ConfigMaps. The values of each page are discarded when it arrives."""
+"""Lists the names and keys of Secrets or ConfigMaps. The values of Secrets are discarded page by page."""
 
 from __future__ import annotations
 
 import copy
+from collections.abc import Callable
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.clusters.kube.listing.config_maps import list_config_maps
+from pytest_k8sha.clusters.kube.resources import storage_key
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.safety.guard import Guard
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
     from pytest_k8sha.core.kubernetes.objects import Object
 
+_HELM_RELEASE = "helm.sh/release.v1"
 _ORIGIN_ANNOTATIONS = ("/tracking-id", "/reconcile", "/hook", "/service-account.name")
 """The endings of annotations that say what manages an object. Others can hold a copy of its values."""
 
@@ -30,8 +36,31 @@ def without_masking(client: Client) -> Client:
 
 def list_keys(client: Client, kind: str) -> list[Object]:
     """Return objects with their name and origin, and ``data`` with empty values. Helm's release records are omitted."""
-    fields = "type!=helm.sh/release.v1" if kind == "Secret" else None
+    fields = f"type!={_HELM_RELEASE}" if kind == "Secret" else None
     return without_masking(client).resource("v1", kind).list(fields=fields, each_page=_keep_keys)
+
+
+def cached_keys(lists: Snapshot, kind: str) -> list[Object]:
+    """As `list_keys`. A read-only run sends no request if the kind was listed before."""
+    if kind == "ConfigMap":
+        return lists.derived((list_keys, kind), partial(list_config_maps, lists, _keep_keys))
+    return lists.derived((list_keys, kind), partial(list_keys, lists.client, kind))
+
+
+def list_secrets(lists: Snapshot, each_page: Callable[[list[Object]], None]) -> list[Object]:
+    """Lists all Secrets, and keeps their keys for `cached_keys`. ``each_page`` must discard the values."""
+    by_key = {}
+
+    def keep_and_reduce(page: list[Object]) -> None:
+        secrets = [obj for obj in page if obj.get("type") != _HELM_RELEASE]
+        _keep_keys(secrets)
+        for obj in secrets:
+            by_key[storage_key(obj)] = {"apiVersion": "v1", "kind": "Secret", **obj}
+        each_page(page)
+
+    objects = without_masking(lists.client).resource("v1", "Secret").list(each_page=keep_and_reduce)
+    lists.derived((list_keys, "Secret"), lambda: [by_key[key] for key in sorted(by_key)])
+    return objects
 
 
 def _keep_keys(page: list[Object]) -> None:

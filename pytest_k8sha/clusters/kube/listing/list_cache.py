@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Hashable
+from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import dataclass, field
+from itertools import islice
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from pytest_k8sha.clusters.kube.listing.compressed_list import CompressedList
+from pytest_k8sha.clusters.kube.resources import SMALL_PAGE
 from pytest_k8sha.clusters.usage.source import UsageSource
 from pytest_k8sha.core import clock, fast_json
 from pytest_k8sha.core.errors import ApiError
@@ -17,6 +20,7 @@ from pytest_k8sha.core.runtime import garbage_collection
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.listing.summaries import Summaries
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 Objects = list[dict[str, Any]]
 T = TypeVar("T")
@@ -38,6 +42,7 @@ class Snapshot:
     _lock: threading.Lock = field(default_factory=threading.Lock)
     _derived: dict[Hashable, Any] = field(default_factory=dict)
     _large: dict[Hashable, Any] = field(default_factory=dict)
+    _compressed: dict[tuple[str, str], CompressedList] = field(default_factory=dict, init=False)
 
     def list(self, api_version: str, kind: str, namespace: str = "") -> Objects:
         """All objects of a kind, in every namespace or in one. Do not change what it returns.
@@ -47,12 +52,8 @@ class Snapshot:
         with self._lock:
             key = (api_version, kind)
             if key not in self._lists:
-                self.listed_at[key] = clock.epoch()
-                compact = Compactor(api_version, kind)
                 with garbage_collection.paused():
-                    by_namespace = {
-                        "": self.client.resource(api_version, kind).list(each_page=compact)
-                    }
+                    by_namespace = {"": self._parsed(api_version, kind)}
 
                 for item in by_namespace[""]:
                     name = item["metadata"].get("namespace")
@@ -61,16 +62,51 @@ class Snapshot:
                 self._lists[key] = by_namespace
             return self._lists[key].get(namespace, [])
 
+    def _parsed(self, api_version: str, kind: str) -> Objects:
+        key = (api_version, kind)
+        if key in self._compressed:
+            return compacted(self._compressed[key], *key)
+
+        self.listed_at[key] = clock.epoch()
+        return self.client.resource(*key).list(each_page=Compactor(*key))
+
+    def compressed(self, api_version: str, kind: str) -> Sequence[Object]:
+        """As `list`, for a kind that can be large. The cache keeps the objects compressed, and a loop parses one at a
+        time. Both methods share one request."""
+        with self._lock:
+            key = (api_version, kind)
+            if key in self._lists:
+                return self._lists[key][""]
+
+            if key not in self._compressed:
+                self.listed_at[key] = clock.epoch()
+                with garbage_collection.paused():
+                    self._compressed[key] = CompressedList.request(self.client, *key)
+            return self._compressed[key]
+
     def of_kind(self, group: str, kind: str) -> Objects:
         """As `list`, in the preferred version. Empty, without a request, if the kind is not served."""
-        served = next(
-            (k for k in self.client.discovery.preferred if (k.group, k.kind) == (group, kind)), None
-        )
-        return self.list(served.api_version, kind) if served else []
+        api_version = self._preferred_version(group, kind)
+        return self.list(api_version, kind) if api_version else []
+
+    def compressed_of_kind(self, group: str, kind: str) -> Sequence[Object]:
+        """As `compressed`, in the preferred version. Empty, without a request, if the kind is not served."""
+        api_version = self._preferred_version(group, kind)
+        return self.compressed(api_version, kind) if api_version else []
+
+    def _preferred_version(self, group: str, kind: str) -> str | None:
+        for served in self.client.discovery.preferred:
+            if served.kind == kind and served.group == group:
+                return served.api_version
+        return None
 
     def cached(self, api_version: str, kind: str) -> Objects | None:
         """Returns the cached list of a kind, or None. Never sends a request or waits for one."""
         return self._lists.get((api_version, kind), {}).get("")
+
+    def is_cached(self, api_version: str, kind: str) -> bool:
+        """Whether `list` and `compressed` would send no request for a kind."""
+        return (api_version, kind) in self._lists or (api_version, kind) in self._compressed
 
     @property
     def read_only(self) -> bool:
@@ -120,10 +156,22 @@ class Snapshot:
         """Clears the cache."""
         with self._lock:
             self._lists.clear()
+            self._compressed.clear()
             self.summaries.clear()
             self._derived.clear()
             self.release()
             self.turn += 1
+
+
+def compacted(objects: Iterable[Object], api_version: str = "", kind: str = "") -> Objects:
+    """Collects objects page by page, and applies a `Compactor` to each page."""
+    compact = Compactor(api_version, kind)
+    remaining = iter(objects)
+    result = []
+    while page := list(islice(remaining, SMALL_PAGE)):
+        compact(page)
+        result += page
+    return result
 
 
 class Compactor:

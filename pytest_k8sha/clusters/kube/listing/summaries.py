@@ -27,6 +27,7 @@ _METADATA = (
     "name", "generateName", "namespace", "uid", "generation", "creationTimestamp", "deletionTimestamp", "finalizers",
     "ownerReferences",
 )  # fmt: skip
+_MANAGER = ("manager", "operation", "time", "subresource")
 _STATUS = (*PHASES, *START_TIMES, *END_TIMES, "reason", "message", "observedGeneration")
 _CONDITION = ("type", "status", "reason", "message", "severity", "lastTransitionTime")
 _STOPPED = ("Halted", "Stopped", "Paused", "Suspended", "Inactive")
@@ -59,6 +60,14 @@ def summarize(obj: Object, api_version: str, kind: str) -> Object:
     managers = obj["metadata"].get("managedFields") or ()
     metadata["managedFields"] = [_pick(entry, ("time", "subresource")) for entry in managers]
     return {**summary, "spec": _spec(obj), "status": _status(obj["status"])}
+
+
+def metadata_only(obj: Object) -> Object:
+    """Returns the type and the metadata of an object. Its field managers lack ``fieldsV1``, which is most of that."""
+    metadata = dict(obj["metadata"])
+    if metadata.get("managedFields"):
+        metadata["managedFields"] = [_pick(entry, _MANAGER) for entry in metadata["managedFields"]]
+    return {"apiVersion": obj["apiVersion"], "kind": obj["kind"], "metadata": metadata}
 
 
 def _pick(fields: Object, keys: tuple[str, ...]) -> Object:

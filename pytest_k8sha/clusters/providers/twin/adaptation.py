@@ -78,7 +78,7 @@ class Adaptation:
         """Yields the objects of a resource as the copy stores them, without those of the control
         plane.
         """
-        for original in self._snapshot[resource]:
+        for original in self._snapshot.objects.get(resource, ()):
             if belongs_to_control_plane(original):
                 continue
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -16,7 +17,7 @@ if TYPE_CHECKING:
 
 def adapted(snapshot: ClusterSnapshot) -> ClusterSnapshot:
     """Returns the snapshot with Secrets that can be updated, and with rollouts that do not pause."""
-    objects = {}
+    objects: dict[str, Sequence[Object]] = {}
     for resource, originals in snapshot.objects.items():
         objects[resource] = [with_valid_data(without_delay(obj)) for obj in originals]
 

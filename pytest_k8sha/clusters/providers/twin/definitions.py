@@ -58,7 +58,8 @@ def without_unused(snapshot: ClusterSnapshot, groups: Collection[str]) -> Cluste
     for definition in snapshot[DEFINITIONS]:
         group = definition["spec"]["group"]
         kind = definition["spec"]["names"]["kind"]
-        if group in groups or (group, kind) in referenced or snapshot[name_of(definition)]:
+        has_objects = bool(snapshot.objects.get(name_of(definition)))
+        if group in groups or (group, kind) in referenced or has_objects:
             used.add(name_of(definition))
             served_groups.add(group)
 
@@ -102,7 +103,7 @@ def remove_conversion(snapshot: ClusterSnapshot) -> None:
 
         spec = {**definition["spec"], "conversion": {"strategy": "None"}}
         status = definition.get("status") or {}
-        objects = snapshot[name_of(definition)]
+        objects = snapshot.objects.get(name_of(definition))
         if objects:
             stored = objects[0]["apiVersion"].rpartition("/")[2]
             spec["versions"] = [

@@ -194,7 +194,7 @@ def serves(client: Client, snapshot: ClusterSnapshot) -> bool:
 def _types(snapshot: ClusterSnapshot, resource: str) -> set[_Type]:
     return {
         _Type(resource, obj["apiVersion"], obj["kind"], bool(obj["metadata"].get("namespace")))
-        for obj in snapshot[resource]
+        for obj in snapshot.objects[resource]
     }
 
 

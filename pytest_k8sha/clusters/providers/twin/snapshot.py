@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.kube.listing.list_cache import compacted
 from pytest_k8sha.clusters.usage.model import NOT_RECORDED, Usage
 
 if TYPE_CHECKING:
@@ -14,6 +16,8 @@ if TYPE_CHECKING:
 CONNECTION_REMEDY = (
     "check the connection to the API server and its health, and copy the cluster again"
 )
+ONLY_POD_OWNERS = "too large for a rehearsal, which copies only those that own running pods"
+"""A reason in `ClusterSnapshot.unread`. It keeps a check from taking the copied objects for all."""
 
 
 @dataclass
@@ -29,7 +33,8 @@ class ClusterSnapshot:
     """The ``gitVersion`` of the API server."""
     taken: str
     """An RFC 3339 timestamp."""
-    objects: dict[str, list[Object]] = field(default_factory=dict)
+    objects: dict[str, Sequence[Object]] = field(default_factory=dict)
+    """A very large custom kind is a `CompressedList`. Loop over it here: ``snapshot[resource]`` parses it all."""
     unread: dict[str, str] = field(default_factory=dict)
     """The resources that could not be listed, each with the reason."""
     notes: list[str] = field(default_factory=list)
@@ -39,12 +44,15 @@ class ClusterSnapshot:
     usage: Usage = NOT_RECORDED
 
     def __getitem__(self, resource: str) -> list[Object]:
-        return self.objects.get(resource, [])
+        objects = self.objects.get(resource, [])
+        if not isinstance(objects, list):
+            objects = self.objects[resource] = compacted(objects)
+        return objects
 
     def of_kind(self, group: str, kind: str) -> list[Object]:
         for resource, objects in self.objects.items():
-            if objects and objects[0]["kind"] == kind and resource.partition(".")[2] == group:
-                return objects
+            if objects and resource.partition(".")[2] == group and objects[0]["kind"] == kind:
+                return self[resource]
         return []
 
 
@@ -60,6 +68,8 @@ def remedy_for(reason: str) -> str:
     """Returns the remedy for a resource of ``unread``."""
     if is_forbidden(reason):
         return "grant the role that `k8sha rbac` prints, and copy the cluster again"
+    if reason == ONLY_POD_OWNERS:
+        return "use --cluster NAME=twin:CONTEXT, which copies all of them"
     return CONNECTION_REMEDY
 
 

@@ -3,20 +3,22 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
+from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, BinaryIO, NoReturn
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from pytest_k8sha.clusters.dependencies.graph import DependencyMap
+from pytest_k8sha.clusters.kube.listing.compressed_list import LARGE_BYTES, CompressedList
 from pytest_k8sha.clusters.kube.listing.list_cache import Compactor
 from pytest_k8sha.clusters.kube.resources import PAGE
 from pytest_k8sha.clusters.providers.twin import definitions, object_validation, policies
-from pytest_k8sha.clusters.providers.twin.redaction import redact_all
-from pytest_k8sha.clusters.providers.twin.resources import MAX_OBJECT_BYTES, REQUIRED
+from pytest_k8sha.clusters.providers.twin.redaction import redact, redact_all
+from pytest_k8sha.clusters.providers.twin.resources import MAX_OBJECT_BYTES, REQUIRED, is_built_in
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 from pytest_k8sha.clusters.usage import stored
 from pytest_k8sha.clusters.usage.model import NOT_RECORDED, Peaks, Usage
@@ -61,7 +63,7 @@ def save(snapshot: ClusterSnapshot, path: Path) -> None:
         with part.open("w", encoding="ascii") as file:
             file.write(_line(header))
             for resource in sorted(snapshot.objects):
-                file.writelines(_line(obj) for obj in snapshot[resource])
+                file.writelines(_line(obj) for obj in snapshot.objects[resource])
 
         try:
             with _open(part) as parser:
@@ -170,10 +172,15 @@ class _Parser:
             raise ValueError(f"it has more than {MAX_OBJECTS:,} objects")
         return header
 
-    def objects(self, resource: str, count: int) -> list[Object]:
+    def objects(self, resource: str, count: int) -> Sequence[Object]:
         objects: list[Object] = []
         names: set[tuple[str, str]] = set()
+        start = self._file.tell()
         while len(objects) < count:
+            if self._file.tell() - start > LARGE_BYTES and not is_built_in(resource):
+                rest = (self._object(resource, names) for _ in range(count - len(objects)))
+                return CompressedList(chain(objects, map(redact, rest)))
+
             page = [self._object(resource, names) for _ in range(min(PAGE, count - len(objects)))]
             Compactor()(page)
             objects += redact_all(page)

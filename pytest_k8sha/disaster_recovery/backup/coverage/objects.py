@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from pytest_k8sha.clusters.kube.listing import without_history
 from pytest_k8sha.clusters.providers.twin import origin
 from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
 from pytest_k8sha.clusters.providers.twin.snapshot import remedy_for
@@ -60,15 +59,21 @@ class ClusterObjects:
             return []
 
         self.require_copied(served.qualified)
-        if served.qualified in without_history.RESOURCES:
-            return without_history.objects_of(self.cluster.snapshot, served)
-
         items = self.cluster.snapshot.list(served.api_version, kind)
         if "." not in group or group.endswith(".k8s.io"):
             return items
 
         key = (with_default_spec, group, kind)
         return self.cluster.snapshot.once(key, lambda: with_default_spec(items))
+
+    def compressed(self, group: str, kind: str) -> Sequence[Object]:
+        """As `list`, for a kind that can be large: see `Snapshot.compressed`. An object may lack its ``spec``."""
+        served = self.kinds.get((group, kind))
+        if served is None:
+            return []
+
+        self.require_copied(served.qualified)
+        return self.cluster.snapshot.compressed(served.api_version, kind)
 
     def require_copied(self, resource: str) -> None:
         """Raises `NotEvaluated` if the cluster is a copy that could not read a resource, such as ``cronjobs.batch``."""

@@ -5,11 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.dependencies.graph import DependencyMap, parts_of
-from pytest_k8sha.clusters.kube.listing.data_keys import list_keys
+from pytest_k8sha.clusters.kube.listing.data_keys import cached_keys
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import ObjectRef
@@ -77,8 +76,7 @@ class _RequiredObjects:
         try:
             if kind in {"Secret", "ConfigMap"}:
                 self._objects.require_copied(f"{kind.lower()}s")
-                read = partial(list_keys, cluster.client, kind)
-                items = cluster.snapshot.derived((list_keys, kind), read)
+                items = cached_keys(cluster.snapshot, kind)
             else:
                 items = self._objects.list("", kind)
         except K8shaError:  # many logins may not list Secrets

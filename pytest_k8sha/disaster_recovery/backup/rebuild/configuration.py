@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from functools import cache, partial
+from functools import cache
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.listing.data_keys import list_keys
+from pytest_k8sha.clusters.kube.listing.data_keys import cached_keys
 from pytest_k8sha.core.errors import NotEvaluated, RequestError
 from pytest_k8sha.core.model import ObjectRef
 
@@ -39,8 +39,7 @@ class Configuration:
         cluster = self._objects.cluster
         try:
             self._objects.require_copied(f"{kind.lower()}s")
-            read = partial(list_keys, cluster.client, kind)
-            listed = cluster.snapshot.derived((list_keys, kind), read)
+            listed = cached_keys(cluster.snapshot, kind)
         except (RequestError, NotEvaluated):
             return None
 

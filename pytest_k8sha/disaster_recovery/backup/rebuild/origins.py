@@ -9,6 +9,7 @@ from functools import cache, cached_property
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 from pytest_k8sha.clusters.kube.changes import reconciled_by
+from pytest_k8sha.clusters.kube.listing.compressed_list import UidIndex
 from pytest_k8sha.core.errors import NotEvaluated, RequestError
 from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, group_of, labels_of
 from pytest_k8sha.core.kubernetes.owners import owner_of
@@ -174,11 +175,11 @@ class Origins:
             reason += f" (the objects of {', '.join(self.unread)} could not be read)"
         return Origin(Answer.NO, reason)
 
-    def _list_by_uid(self, group: str, kind: str) -> dict[str, Object]:
+    def _list_by_uid(self, group: str, kind: str) -> UidIndex:
         try:
-            return {obj["metadata"]["uid"]: obj for obj in self.objects.list(group, kind)}
+            return UidIndex(self.objects.compressed(group, kind))
         except (RequestError, NotEvaluated):
-            return {}
+            return UidIndex([])
 
     @cached_property
     def _applied(self) -> dict[str, str]:

@@ -53,7 +53,7 @@ class Sweeps:
             raise NotEvaluated("a copy can only be created in a run that has a journal")
         if cluster.name not in self._sweeps:
             self._sweeps[cluster.name] = Sweep(
-                reader.read(cluster.snapshot, cluster.name), cluster.journal
+                reader.read(cluster.snapshot, cluster.name, for_rehearsal=True), cluster.journal
             )
         return self._sweeps[cluster.name]
 

@@ -6,6 +6,8 @@ from collections.abc import Iterable, Iterator
 from functools import cached_property
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.kube.listing.list_cache import compacted
+from pytest_k8sha.clusters.kube.listing.summaries import metadata_only
 from pytest_k8sha.core.errors import NotEvaluated, RequestError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.objects import (
@@ -56,6 +58,9 @@ _BUILT_IN = (
 MAX_REMOTE_OBJECTS = 50_000
 """How many objects of other clusters are followed. A hub can deploy millions, and each takes about 2 kB."""
 
+MAX_LOCAL_OBJECTS = 100_000
+"""How many objects of the cluster itself are followed. With more, no order is judged, as any may be part of a cycle."""
+
 _HEAD_START = 60.0
 """By how many seconds an object must be older than its sync to count as installed by something else."""
 
@@ -75,14 +80,17 @@ class ClusterReader:
         """Also reads the objects of ``other_kinds``. Raises like `ClusterObjects.list` if syncs cannot be listed."""
         kinds = {*_BUILT_IN, *SYNC_KINDS, *generated.WITH_SETTINGS, *other_kinds}
         installation = Installation()
-        syncs = [Sync(Resource(obj)) for kind in SYNC_KINDS for obj in self._objects.list(*kind)]
-        remote_objects = sum(len(self._entries(sync)) for sync in syncs if sync.destination)
-        self.follows_other_clusters = remote_objects <= MAX_REMOTE_OBJECTS
+        self._check_size()
 
-        for sync in syncs:
-            installation.syncs[sync.key] = sync
-            if self.follows_other_clusters or not sync.destination:
-                for key, entry in self._entries(sync).items():
+        for kind in SYNC_KINDS:
+            whole_objects = self._objects.compressed(*kind)
+            for index, obj in enumerate(self._list(kind).values()):
+                sync = Sync(Resource(obj))
+                installation.syncs[sync.key] = sync
+                if sync.destination and not self.follows_other_clusters:
+                    continue
+
+                for key, entry in self._entries(Sync(Resource(whole_objects[index]))).items():
                     is_read = key[:2] in kinds and not sync.destination
                     live = self._list(key[:2]).get(key) if is_read else None
                     sync.resources += self._resources(sync, key, entry, live)
@@ -96,10 +104,37 @@ class ClusterReader:
             )
         return installation
 
+    def _whole_syncs(self) -> Iterator[Sync]:
+        """Yields each sync with its whole status. The caller must not keep them all."""
+        for kind in SYNC_KINDS:
+            for obj in self._objects.compressed(*kind):
+                yield Sync(Resource(obj))
+
+    def _check_size(self) -> None:
+        """Decides whether to follow other clusters. Raises `NotEvaluated` if this one has too many objects."""
+        local = 0
+        remote = 0
+        for sync in self._whole_syncs():
+            if not sync.destination:
+                local += len(self._entries(sync))
+            elif remote <= MAX_REMOTE_OBJECTS:
+                remote += len(self._entries(sync))
+
+            if local > MAX_LOCAL_OBJECTS:
+                raise NotEvaluated(
+                    f"more than {MAX_LOCAL_OBJECTS:,} objects are deployed to this cluster, too many to follow",
+                    remedy="run `k8sha lint` on each repository that deploys to it",
+                )
+
+        self.follows_other_clusters = remote <= MAX_REMOTE_OBJECTS
+
     def _list(self, kind: tuple[str, str]) -> dict[Key, Object]:
         if kind not in self._lists:
             try:
-                objects = self._objects.list(*kind)
+                if kind in SYNC_KINDS:
+                    objects = compacted(map(_without_inventory, self._objects.compressed(*kind)))
+                else:
+                    objects = self._objects.list(*kind)
             except (RequestError, NotEvaluated) as error:
                 name = f"the objects of the kind {kind[1]}"
                 self.unread.append(name)
@@ -211,9 +246,8 @@ class ClusterReader:
     def _kinds_by_plural(self) -> dict[str, str]:
         """The kinds that the syncs deploy. Those in another cluster are not in the discovery of this one."""
         kinds = set()
-        for kind in SYNC_KINDS:
-            for obj in self._objects.list(*kind):
-                kinds |= {key.kind for key in self._entries(Sync(Resource(obj)))}
+        for sync in self._whole_syncs():
+            kinds |= {key.kind for key in self._entries(sync)}
         return {plural_of(kind).lower(): kind for kind in kinds}
 
     @staticmethod
@@ -233,6 +267,13 @@ class ClusterReader:
 
         data = (config_maps[0].get("data") if config_maps else None) or {}
         return "\n".join([*data, data.get("resource.customizations", "")])
+
+
+def _without_inventory(obj: Object) -> Object:
+    """Returns a sync without the lists and maps of its status. `ClusterReader._entries` reads those from the whole."""
+    status = obj.get("status") or {}
+    scalars = {key: value for key, value in status.items() if not isinstance(value, dict | list)}
+    return {**metadata_only(obj), "spec": obj.get("spec") or {}, "status": scalars}
 
 
 def sign_of_bootstrap(need: Need) -> str:

@@ -82,6 +82,7 @@ def _cluster(stored, forbidden):
     )
     lists = Snapshot(client)
     vars(snapshot).update(client=client, cached=lists.cached, once=lists.once, summaries={})
+    vars(snapshot).update(compressed=lists.compressed, compressed_of_kind=of_kind)
     state = SimpleNamespace(provider="context")
     return SimpleNamespace(
         client=client,

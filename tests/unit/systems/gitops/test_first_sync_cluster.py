@@ -4,13 +4,10 @@ from unittest.mock import Mock
 
 import pytest
 
-from pytest_k8sha.clusters.kube.listing import without_history
-from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
 from pytest_k8sha.clusters.providers.twin.redaction import redact
 from pytest_k8sha.core.errors import ApiError, NotEvaluated
 from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.core.kubernetes.patches import merge
-from pytest_k8sha.suites.availability import cluster_state
 from pytest_k8sha.systems.gitops.first_sync import cluster
 from pytest_k8sha.systems.gitops.first_sync.findings import findings_of
 from tests.unit.systems.gitops.sync_objects import (
@@ -43,7 +40,7 @@ def judge(request):
                 if (group_of(obj), obj["kind"]) == (group, kind)
             ]
 
-        source = Mock(list=of_kind)
+        source = Mock(list=of_kind, compressed=of_kind)
         source.cluster.client.resource.return_value.list.return_value = of_kind("", "ConfigMap")
         findings = [finding for finding in findings_of(source) if not finding.is_passed]
         return [
@@ -157,7 +154,9 @@ def test_no_sync_passes_while_a_kind_may_not_be_listed():
             else []
         )
 
-    assert [str(each.verdict) for each in findings_of(Mock(list=of_kind))] == ["not evaluated"]
+    assert [str(each.verdict) for each in findings_of(Mock(list=of_kind, compressed=of_kind))] == [
+        "not evaluated"
+    ]
 
 
 @pytest.mark.parametrize(("limit", "is_found"), [(2, True), (1, False)])
@@ -174,18 +173,9 @@ def test_only_so_many_objects_of_other_clusters_are_followed(judge, monkeypatch,
     assert (("suggestion", "crd-too-late:base") in found) is is_found
 
 
-def test_applications_are_listed_once_and_keep_only_the_hooks_of_their_history():
-    hook = entry(workload("Job"), hookType="PreSync")
-    operation = {"syncResult": {"resources": [entry(SECRET), hook]}}
-    page = [application("apps") | {"status": {"history": [{"id": 1}], "operationState": operation}}]
-    api = Mock(list=Mock(side_effect=lambda each_page: each_page(page) or page))
-    lists = Snapshot(Mock(resource=lambda *_: api))
-    kind = Mock(
-        api_version="argoproj.io/v1alpha1", kind="Application", qualified="applications.argoproj.io"
-    )
+def test_no_order_is_judged_if_the_cluster_itself_has_too_many_objects(judge, monkeypatch):
+    monkeypatch.setattr(cluster, "MAX_LOCAL_OBJECTS", 1)
+    apps = with_resources(application("apps"), entry(QUEUE), entry(QUEUE_CRD))
 
-    summaries = cluster_state._list_all(lists, kind)
-    (kept,) = without_history.objects_of(lists, kind)
-
-    assert (len(summaries.objects), api.list.call_count) == (1, 1)
-    assert kept["status"] == {"operationState": {"syncResult": {"resources": [hook]}}}
+    with pytest.raises(NotEvaluated):
+        judge(apps)
