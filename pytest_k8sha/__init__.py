@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.errors import K8shaError as K8shaError
     from pytest_k8sha.core.errors import NotEvaluated as NotEvaluated
     from pytest_k8sha.core.finding import Finding as Finding
+    from pytest_k8sha.core.finding import RootCause as RootCause
     from pytest_k8sha.core.model import Impact as Impact
     from pytest_k8sha.core.model import ObjectRef as ObjectRef
     from pytest_k8sha.core.model import Run as Run
@@ -109,6 +110,7 @@ _EXPORTS = {
     "K8shaError": "core.errors:K8shaError",
     "NotEvaluated": "core.errors:NotEvaluated",
     "Finding": "core.finding:Finding",
+    "RootCause": "core.finding:RootCause",
     "Impact": "core.model:Impact",
     "ObjectRef": "core.model:ObjectRef",
     "Severity": "core.model:Severity",

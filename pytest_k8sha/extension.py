@@ -47,6 +47,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.errors import UsageError as UsageError
     from pytest_k8sha.core.errors import WaitTimeout as WaitTimeout
     from pytest_k8sha.core.finding import Finding as Finding
+    from pytest_k8sha.core.finding import RootCause as RootCause
     from pytest_k8sha.core.fix import Fix as Fix
     from pytest_k8sha.core.kubernetes.conditions import condition as condition
     from pytest_k8sha.core.kubernetes.conditions import is_ready as is_ready
@@ -226,6 +227,7 @@ _EXPORTS = {
     "UsageError": "core.errors:UsageError",
     "WaitTimeout": "core.errors:WaitTimeout",
     "Finding": "core.finding:Finding",
+    "RootCause": "core.finding:RootCause",
     "Fix": "core.fix:Fix",
     "Impact": "core.model:Impact",
     "ObjectRef": "core.model:ObjectRef",

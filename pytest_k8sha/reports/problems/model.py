@@ -155,7 +155,7 @@ class Problem:
         open_parts = [part for part in self.parts if not part.accepted]
         by_object: dict[str, Problem] = {}
         for part in open_parts or self.parts:
-            if part.object != self.object:
+            if part.object not in {self.object, f"Cluster {self.cluster}"}:
                 by_object.setdefault(part.object, part)
         return tuple(by_object.values())
 

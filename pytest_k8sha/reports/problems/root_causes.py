@@ -45,8 +45,13 @@ class RootCauses:
     def __init__(self, problems: Sequence[Problem], facts: dict[str, Any]) -> None:
         self._named: dict[tuple[str, str], RootCause] = {}
         self._shortage: RootCause | None = None
+        self._listed: set[tuple[str, str]] = set()
         codes = set()
         for problem in problems:
+            roots = _named_by_findings(problem)
+            if len(roots) == 1:
+                self._listed.update(roots)
+
             for finding in problem.findings:
                 codes.add(finding.code)
                 if finding.caused_by:
@@ -67,7 +72,12 @@ class RootCauses:
         if self._single_node and _needs_several_nodes(problem):
             return self._single_node
 
-        root = _named_by_findings(problem) or self._named.get((problem.cause, problem.object))
+        # A problem with several root causes joins the first, unless that would hide one of the others.
+        roots = _named_by_findings(problem)
+        if roots and roots.keys() <= self._listed:
+            return next(iter(roots.values()))
+
+        root = self._named.get((problem.cause, problem.object))
         if root:
             return root
 
@@ -92,16 +102,15 @@ def _needs_several_nodes(problem: Problem) -> bool:
     return bool(cause and cause.needs_several_nodes)
 
 
-def _named_by_findings(problem: Problem) -> RootCause | None:
-    """Returns the only root cause that the findings of a problem name, if its remedy leaves none of them."""
-    roots = [finding.caused_by for finding in problem.findings if finding.caused_by]
-    if len({_key(root, problem) for root in roots}) != 1:
-        return None
-
-    others = [finding for finding in problem.findings if not finding.caused_by]
-    if any(_needs_own_remedy(finding, problem) for finding in others):
-        return None
-    return roots[0]
+def _named_by_findings(problem: Problem) -> dict[tuple[str, str], RootCause]:
+    """Returns the root causes that the findings of a problem name. Empty if their remedies would leave a finding."""
+    roots: dict[tuple[str, str], RootCause] = {}
+    for finding in problem.findings:
+        if finding.caused_by:
+            roots.setdefault(_key(finding.caused_by, problem), finding.caused_by)
+        elif _needs_own_remedy(finding, problem):
+            return {}
+    return roots
 
 
 def _needs_own_remedy(finding: Offender, problem: Problem) -> bool:

@@ -290,7 +290,8 @@ def test_ten_thousand_findings_are_grouped_in_linear_time() -> None:
     halfway = os.times().user
     entries = todo_list(problems(large))
     assert os.times().user - halfway < 4 * (halfway - started)
-    assert [len(entry.problems) for entry in entries] == [2000] * 3
+    assert [len(entry.problems) for entry in entries] == [100, 2000, 2000]
+    assert sum(len(problem.parts) for problem in entries[0].problems) == 2000
 
 
 def patch(body: Any, summary: str = "Patch it.", **fields: Any) -> Fix:
