@@ -34,7 +34,7 @@ _DNS_CHECK = "AVL-DNS-001"
 def combine_problems(problems: Sequence[Problem], model: ReportModel) -> list[Problem]:
     """Returns one problem for each action. ``problems`` and the result have the most urgent first."""
     facts = {cluster.name: cluster.facts for cluster in model.clusters}
-    by_cluster = grouped((p.cluster, p) for p in problems if not p.suggestion)
+    by_cluster = grouped((_cluster_of(p), p) for p in problems if not p.suggestion)
 
     result = [problem for problem in problems if problem.suggestion]
     for cluster, own in by_cluster.items():
@@ -42,6 +42,13 @@ def combine_problems(problems: Sequence[Problem], model: ReportModel) -> list[Pr
         combined = list(_by_root_cause(own, roots))
         result += _by_change(_with_one_dns_problem(combined))
     return sorted(result, key=urgency)
+
+
+def _cluster_of(problem: Problem) -> str:
+    """Returns the cluster that a problem concerns. A check of the fleet names it only as the object."""
+    if not problem.cluster and problem.ref and problem.ref.kind == "Cluster":
+        return problem.ref.name
+    return problem.cluster
 
 
 def _by_root_cause(problems: Sequence[Problem], roots: RootCauses) -> Iterator[Problem]:
@@ -53,7 +60,7 @@ def _by_root_cause(problems: Sequence[Problem], roots: RootCauses) -> Iterator[P
             yield problem
             continue
 
-        name = str(object_of(root, problem.cluster))
+        name = str(object_of(root, _cluster_of(problem)))
         key = root.name, name
         parts.setdefault(key, []).append(problem)
         # The finding about the causing object knows most about it.
@@ -65,7 +72,7 @@ def _by_root_cause(problems: Sequence[Problem], roots: RootCauses) -> Iterator[P
 
 
 def _of_root_cause(root: RootCause, parts: Sequence[Problem]) -> Problem:
-    ref = object_of(root, parts[0].cluster)
+    ref = object_of(root, _cluster_of(parts[0]))
     problem = _combined(parts, ref, root.name)
 
     own = [part for part in parts if part.object == problem.object]
@@ -87,16 +94,25 @@ def _of_root_cause(root: RootCause, parts: Sequence[Problem]) -> Problem:
 
 def _with_one_dns_problem(problems: list[Problem]) -> list[Problem]:
     """Combines what the check of the cluster DNS says about its pods with the problem of their workload."""
-    dns = [p for p in problems if p.purpose is Purpose.DNS and not p.parts]
-    of_service = [problem for problem in dns if problem.checks == [_DNS_CHECK]]
-    of_workload = [problem for problem in dns if entry_key(problem).cause in _DNS_PLACEMENT]
-    if not of_service or len(of_workload) != 1 or of_workload[0].ref is None:
+    of_service = [p for p in problems if p.checks == [_DNS_CHECK] and not p.parts]
+    of_workload = [p for p in problems if any(map(_is_dns_placement, p.parts or [p]))]
+    if not of_service or len(of_workload) != 1:
         return problems
 
-    parts = [*of_workload, *of_service]
-    combined = _combined(parts, of_workload[0].ref, of_workload[0].cause)
-    ids = {part.id for part in parts}
+    (workload,) = of_workload
+    parts = [*(workload.parts or [workload]), *of_service]
+    combined = replace(
+        workload,
+        id=_combined_id(workload.cluster, workload.object, workload.cause),
+        findings=(*workload.findings, *(f for part in of_service for f in part.findings)),
+        parts=tuple(parts),
+    )
+    ids = {problem.id for problem in (workload, *of_service)}
     return [_with_patches(combined), *(p for p in problems if p.id not in ids)]
+
+
+def _is_dns_placement(problem: Problem) -> bool:
+    return problem.purpose is Purpose.DNS and entry_key(problem).cause in _DNS_PLACEMENT
 
 
 def _by_change(problems: Sequence[Problem]) -> Iterator[Problem]:
@@ -138,13 +154,15 @@ def _combined(parts: Sequence[Problem], ref: ObjectRef, key: str) -> Problem:
     """Returns a problem about ``ref`` that is as urgent as the first of the parts that is not accepted."""
     open_parts = [part for part in parts if not part.accepted] or parts
     gravest = open_parts[0]
+    cluster = _cluster_of(gravest)
     name = str(ref)
 
     # The finding about the object itself shows the cause, so reports quote it.
     by_evidence = sorted(parts, key=lambda part: (part.accepted, part.object != name))
     return replace(
         gravest,
-        id=identify("combined", gravest.cluster, name, key)[:8],
+        id=_combined_id(cluster, name, key),
+        cluster=cluster,
         object=name,
         ref=ref,
         namespace=namespace_of_ref(ref),
@@ -156,12 +174,18 @@ def _combined(parts: Sequence[Problem], ref: ObjectRef, key: str) -> Problem:
     )
 
 
+def _combined_id(cluster: str, name: str, key: str) -> str:
+    """Returns an id that no part has, so that the id of a part keeps selecting only that part."""
+    return identify("combined", cluster, name, key)[:8]
+
+
 def _with_patches(problem: Problem) -> Problem:
     """Returns a combined problem with the patches of its parts, and with the weakest of their rehearsals."""
     problem = replace(problem, fix=None, rehearsal=RehearsedPatch())
     patched = [part for part in problem.to_fix if part.fix]
     fixes = [part.fix for part in patched if part.fix]
-    if not fixes:
+    needs_own_remedy = problem.to_fix[0] is problem
+    if not fixes or needs_own_remedy:
         return problem
 
     fix = fixes[0]

@@ -62,6 +62,8 @@ _HEADINGS = {
     Section.MINOR: "minor",
     Section.SUGGESTIONS: "suggestions",
 }
+SINGLE_NODE = "single-node"
+"""The root cause that a cluster has one node."""
 _USAGE_CHECKS = ("AVL-USE-", "AVL-WIF-005")
 
 
@@ -124,11 +126,16 @@ class Problem:
 
     @property
     def to_fix(self) -> tuple[Problem, ...]:
-        """The problems whose patches or remedies resolve it. Those of objects that are only affected do not."""
-        parts = [part for part in self.parts if not part.accepted] or list(self.parts)
-        if self.is_root_cause:
-            parts = [p for p in parts if p.fix and (p.object, p.cause) == (self.object, self.cause)]
-        return tuple(parts) or (self,)
+        """The problems whose patches or remedies resolve it."""
+        # On one node, the patches that add or spread replicas do not help.
+        if not self.parts or self.cause == SINGLE_NODE:
+            return (self,)
+
+        parts = tuple(part for part in self.parts if not part.accepted) or self.parts
+        patched = tuple(part for part in parts if part.fix)
+        if self.is_root_cause and len(patched) < len(parts):
+            return (self, *patched)
+        return parts
 
     @property
     def section(self) -> Section:

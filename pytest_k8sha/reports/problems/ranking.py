@@ -13,7 +13,7 @@ from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.model import severity_rank
 from pytest_k8sha.reports.problems.cause_table import SEARCH_CAUSES, Cause, cause_named
 from pytest_k8sha.reports.problems.entry_ids import entry_ids, entry_key
-from pytest_k8sha.reports.problems.model import Consequence, Problem, Section, TodoItem
+from pytest_k8sha.reports.problems.model import SINGLE_NODE, Consequence, Problem, Section, TodoItem
 from pytest_k8sha.reports.problems.titles import omission, title
 
 _PURPOSES = [*Purpose, None]
@@ -117,7 +117,7 @@ def _reach(problem: Problem, section: Section) -> int:
     reach = _PURPOSES.index(problem.purpose)
     if section is Section.BROKEN and not codes.isdisjoint(_DOWN):
         return reach - len(_PURPOSES)
-    if problem.cause == "single-node" or "control-plane" in codes:
+    if problem.cause == SINGLE_NODE or "control-plane" in codes:
         return -1
     return reach
 

@@ -11,16 +11,17 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.finding import RootCause
 from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.reports import copies
 from pytest_k8sha.reports.problems import joining
 from pytest_k8sha.reports.problems.cause_table import cause_named, cause_table
-from pytest_k8sha.reports.problems.model import Consequence
+from pytest_k8sha.reports.problems.model import SINGLE_NODE, Consequence
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.findings import Offender
     from pytest_k8sha.reports.problems.model import Problem
 
 _SINGLE_NODE = RootCause(
-    "single-node",
+    SINGLE_NODE,
     title="The cluster has one node, so everything stops when that node is drained or lost",
     remedy="Add nodes if the cluster must survive that; otherwise accept the outage. "
     "More replicas and spread constraints do not help on one node.",
@@ -62,15 +63,14 @@ class RootCauses:
                 self._shortage = RootCause(problem.cause, problem.title, problem.remedy)
 
         # A cluster that the run created only stands in for the one on which the workloads will run.
-        has_one_node = facts.get("nodes") == 1 and facts.get("made") is False
-        reported = (root for root in self._named.values() if root.name == _SINGLE_NODE.name)
-        self._single_node = next(reported, _SINGLE_NODE if has_one_node else None)
+        has_real_size = facts.get("made") is False or copies.is_twin(facts)
+        self._has_one_node = has_real_size and facts.get("nodes") == 1
         self._has_one_control_plane_node = {"too-few-api-servers:1", "control-plane"} <= codes
 
     def of(self, problem: Problem) -> RootCause | None:
         """Returns the root cause whose remedy removes a problem. None if it needs a remedy of its own."""
-        if self._single_node and _needs_several_nodes(problem):
-            return self._single_node
+        if self._has_one_node and _needs_several_nodes(problem):
+            return _SINGLE_NODE
 
         # A problem with several root causes joins the first, unless that would hide one of the others.
         roots = _named_by_findings(problem)
@@ -80,6 +80,10 @@ class RootCauses:
         root = self._named.get((problem.cause, problem.object))
         if root:
             return root
+
+        # The check of the fleet only counts the nodes that other findings name.
+        if problem.cause == "nodes-not-ready":
+            return next((r for r in self._named.values() if r.name == "node-not-ready"), None)
 
         if self._has_one_control_plane_node and problem.cause in _CONTROL_PLANE_SIZE:
             return _SINGLE_CONTROL_PLANE
@@ -120,7 +124,7 @@ def _needs_own_remedy(finding: Offender, problem: Problem) -> bool:
         return True
 
     cause, _ = row
-    if finding.suggestion or cause.name in _WITHOUT_REASON:
+    if finding.suggestion or cause.suggestion == "always" or cause.name in _WITHOUT_REASON:
         return False
 
     # A workload can lack room after the loss of a node, and also have a volume that ties it to one zone.

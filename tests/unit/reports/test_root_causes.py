@@ -32,7 +32,7 @@ def dead_nodes(*names):
         findings.append(of(f"Deployment shop/on-{name}", "unschedulable", caused_by=cause))
 
     summary = finding("Cluster prod", "node-not-ready")
-    return failed("AVL-RUN-002", *findings), failed("FLT-NOD-001", summary)
+    return failed("AVL-RUN-002", *findings), failed("FLT-NOD-001", summary, cluster="")
 
 
 def test_the_findings_of_three_checks_with_one_root_cause_are_one_problem():
@@ -84,11 +84,37 @@ def test_one_root_cause_does_not_hide_another_of_the_same_workload():
     assert problem.object == WEB
 
 
+def test_a_workload_with_two_root_causes_joins_one_if_both_are_listed():
+    findings = []
+    for name in "ab":
+        cause = root("missing", "ConfigMap", name)
+        findings += [of(each, name, caused_by=cause) for each in (WEB, f"Deployment shop/{name}")]
+
+    assert listed(failed("APP-REF-001", *findings)) == {"missing": ["ConfigMap a", "ConfigMap b"]}
+
+
 def test_dns_pods_on_one_node_are_one_problem():
     assert listed(
         failed("AVL-DNS-001", finding("Service kube-system/kube-dns", "too-few-nodes:1")),
         failed("AVL-WIF-002", of("Deployment ingress/dns", "replicas-colocated", "dns")),
     ) == {"replicas-colocated": ["Deployment ingress/dns"]}
+
+
+def test_the_dns_problem_follows_its_workload_to_a_root_cause_that_keeps_other_patches():
+    cause = root("replicas-share-node", "Node", "a")
+    dns = of("Deployment ingress/dns", "replicas-colocated", "dns", caused_by=cause)
+    patch = scale("shop", "web").as_dict()
+    model = model_of(
+        failed("AVL-DNS-001", finding("Service kube-system/kube-dns", "too-few-nodes:1")),
+        failed("AVL-WIF-002", dns, of(WEB, "replicas-colocated", caused_by=cause)),
+        failed("AVL-SPR-001", of(WEB, "missing-spread-constraint:node", fix=patch)),
+    )
+
+    (problem,) = problems(model)
+
+    plan = fix_plan.plan([problem], model)
+    assert plan.decisions == [problem]
+    assert [step.problem.object for step in plan.steps] == [WEB]
 
 
 def test_a_cluster_of_one_node_gets_no_patch_for_replicas_and_keeps_its_data_loss():

@@ -28,7 +28,7 @@ def open_subjects():
 
 
 def remove_fields_that_earlier_releases_lack():
-    path = NIGHTS / KEY
+    path = NIGHTS.parent / KEY
     baseline = json.loads(path.read_text())
     cluster = baseline["clusters"]["east"]
     cluster["version"] = "0.0.1"
