@@ -31,7 +31,9 @@ def candidates(observed: RunObservations) -> Iterator[RunAnswer]:
         fact = "fewer than two tenants were found"
         yield RunAnswer(ShortAnswer.NOT_APPLICABLE, fact, Basis.CONFIGURATION)
 
-    for problem in observed.problems_of("TEN-"):
+    # Access that a tenant has is graver than a safeguard that is missing.
+    with_access = observed.problems_of(_PERMISSIONS, *_PROBES)
+    for problem in (*with_access, *observed.problems_of("TEN-")):
         if problem.consequence is Consequence.EXPOSED:
             yield observed.from_problem(ShortAnswer.NO, problem)
 
