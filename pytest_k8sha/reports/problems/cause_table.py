@@ -85,6 +85,7 @@ class Cause(NamedTuple):
     loses_data: bool = False
     needs_several_nodes: bool = False
     same_change: bool = False
+    quotes_finding: bool = False
 
     def takes_title_of(self, symptom: Cause) -> bool:
         """Whether a problem with this symptom has the symptom's own title, and so its remedy and its entry."""

@@ -43,7 +43,7 @@ JOINED = 2
 SEEN_IN_TITLE = 100
 """The maximum length of the observation in the title of a problem without a known cause."""
 QUOTED_IN_TITLE = 200
-"""The same for what the cluster reports in a status or an event."""
+"""The same for what the cluster reports in a status or an event, and for a cause with ``quotes_finding``."""
 
 
 @dataclass
@@ -212,6 +212,8 @@ def _problem(root: _Group, omitted: dict[int, int]) -> Problem:
     text = title(template or cause.title_with.get(variant, cause.title), [subject])
     if cause.name.startswith(FALLBACK_PREFIX) and not template:
         text += _observation(lead.seen, SEEN_IN_TITLE)
+    elif cause.quotes_finding and not (template or variant):
+        text += _observation(lead.seen, QUOTED_IN_TITLE)
 
     remedy = _specific_remedy(_group_in_title(groups, variant))
     quoted = _quoted_finding(groups)

@@ -162,8 +162,11 @@ def shared_title(group: Sequence[Problem]) -> str:
     if len(group) == 1:
         return group[0].title
 
-    if not (group[0].is_root_cause or group[0].template):
-        return _title_of_all(group, cause_named(group[0].cause))
+    first = group[0]
+    cause = cause_named(first.cause)
+    is_quoted = cause and cause.quotes_finding and not first.suggestion
+    if not (first.is_root_cause or first.template or is_quoted):
+        return _title_of_all(group, cause)
 
     by_fact = grouped((problem.template or problem.title, problem) for problem in group)
     stated = list(by_fact.values())[:_FACTS]

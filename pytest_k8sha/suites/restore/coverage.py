@@ -358,7 +358,8 @@ def _title(answer: Coverage) -> str:
     place = answer.store.description if answer.store else ""
     if code == "store-in-cluster" and place and not answer.doubt:
         backups = f"the backups of {answer.tool}" if answer.tool else "backups"
-        return f"{{object}} {{keeps|keep}} {backups} in {place}, so they are lost with the cluster"
+        title = f"{{object}} {{keeps|keep}} {backups} in {place}, so they are lost with the cluster"
+        return f"{title}; {answer.tool} also has no schedule" if answer.has_no_schedules else title
 
     local_volume = _local_volumes([answer.claim])
     if code == "not-selected" and local_volume:

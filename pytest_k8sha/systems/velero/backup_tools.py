@@ -175,7 +175,10 @@ def _omission(objects: ClusterObjects, claim: Claim, schedules: Sequence[_Schedu
         f"create a Velero Schedule that includes {namespace}, with File System Backup or snapshotMoveData, and a "
         f"storage location in {OUTSIDE}"
     )
-    return Coverage(claim, State.NOT_SELECTED, reason, remedy, store=objects.shared(_best_location))
+    store = objects.shared(_best_location)
+    return Coverage(
+        claim, State.NOT_SELECTED, reason, remedy, store=store, has_no_schedules=not schedules
+    )
 
 
 def _best_location(objects: ClusterObjects) -> Store | None:

@@ -39,7 +39,7 @@ EXPECTED: dict[str, tuple[int, list[str]]] = {
             ),
             "Service prod/admin selects no pods",
             "Namespace prod lacks a default-deny NetworkPolicy",
-            "Namespace prod does not fully apply Pod Security",
+            "Namespace prod has no label that enforces Pod Security",
             "prod/backend blocks every node drain",
         ],
     ),
@@ -48,7 +48,7 @@ EXPECTED: dict[str, tuple[int, list[str]]] = {
         [
             "ClusterRoleBinding labs-deployer gives a tenant more access than it should have",
             "Namespace labs lacks a default-deny NetworkPolicy",
-            "Namespace labs does not fully apply Pod Security",
+            "Namespace labs has no label that enforces Pod Security",
             "checkout/billing blocks every node drain",
             "checkout/coupons has a single replica, so its budget blocks every node drain",
         ],
@@ -57,7 +57,7 @@ EXPECTED: dict[str, tuple[int, list[str]]] = {
         15,  # the missing budget of the database is a problem, and that of Kafka Connect a suggestion
         [
             "Namespaces streaming and warehouse lack a default-deny NetworkPolicy",
-            "Namespaces streaming and warehouse do not fully apply Pod Security",
+            "Namespaces streaming and warehouse have no label that enforces Pod Security",
             "streaming/kafka blocks every node drain",
             "warehouse/prometheus-metrics and warehouse/notebooks have a single replica",
             "Several PodDisruptionBudgets select the pods of streaming/zookeeper, so every eviction fails",

@@ -112,8 +112,8 @@ def test_three_teams_get_a_short_list_in_the_order_of_consequence() -> None:
     assert [entry.title for entry in entries[:7]] == [
         "Service analytics/dashboard selects no pods",
         "Namespaces analytics, payments and shop lack a default-deny NetworkPolicy",
-        "ClusterRoleBinding analytics-admin gives a tenant more access than it should have",
-        "Namespaces analytics, payments and shop do not fully apply Pod Security",
+        "ClusterRoleBinding analytics-admin lets a tenant act beyond its own namespaces or limits",
+        "Namespaces analytics, payments and shop do not enforce the required Pod Security level and version",
         "payments/api blocks every node drain",
         "payments/redis and analytics/etl have a single replica",
         "shop/search has a single replica, so its budget blocks every node drain",
@@ -404,3 +404,14 @@ def test_a_third_party_adds_causes_and_cannot_break_a_report(
     (problem,) = problems(model_of(failed("AVL-CUP-001", finding("Cup a/b"))))
     assert problem.cause == expected
     assert ("ignores the causes of the system Cups" in caplog.text) == (name != expected)
+
+
+def test_a_general_title_ends_with_what_was_seen_of_each_object() -> None:
+    first = finding("Ingress shop/a", seen="Service {x|y} does not exist")
+    second = finding("Ingress shop/b", seen="port 81 does not exist")
+
+    (entry,) = todo_list(problems(model_of(failed("AVL-SEL-002", first, second))))
+
+    about_first, _, about_second = entry.title.partition("shop/b")
+    assert first["seen"] in about_first
+    assert second["seen"] in about_second

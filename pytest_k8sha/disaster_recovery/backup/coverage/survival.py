@@ -48,6 +48,8 @@ def _into_itself(answer: Coverage, store: Store) -> Coverage:
     """Returns the answer for a claim in which its own backups are, or would be."""
     remedy = _remedy(store)
     if answer.state > State.UNKNOWN:
+        if answer.has_no_schedules:
+            remedy += ", and schedule them"
         remedy += "; if the volume has other data too, back it up there"
         answer = replace(answer, saved_by="", last_success="")
 

@@ -112,6 +112,8 @@ class Coverage:
     """Whether the saved data is older than ``last_success``, which is then the time of a copy of the store."""
     caused_by: RootCause | None = None
     """The mistake in a schedule that leaves this claim, and possibly others, without a backup."""
+    has_no_schedules: bool = False
+    """Whether the tool has no schedule at all, for this claim or any other."""
     tool: str = ""
     """The name of the system that gave the answer. Only `survey` sets this."""
 

@@ -364,7 +364,7 @@ def _name_autoscaler(inventory: Inventory, budget: Object, result: Finding) -> F
     if minimum > 1 and isinstance(value_at(budget, "spec.minAvailable"), int):
         remedy = (
             f"it has {workload.replicas} replicas now, but {autoscaler} may scale it to {minimum}. Replace "
-            f"{bound(budget)} with maxUnavailable: 1 in {ref_of(budget)}, or raise the minimum above minAvailable"
+            f"{bound(budget)} with maxUnavailable: 1 in {ref_of(budget)}"
         )
     return replace(result, seen=observation, remedy=remedy, variant="autoscaler")
 

@@ -94,7 +94,8 @@ def judge_usage(
             judge.failed(
                 subject,
                 seen=f"{use.percent} % used, at or above {float(limits.full * 100):g} %",
-                remedy="raise the quota, or have the tenant clean up, before the next rollout is refused",
+                title=f"{{object}} {{has|have}} {use.percent:g} % of {use.resource} in use",
+                remedy=f"raise {use.resource} in the quota before the next rollout is refused",
                 name=str(ref),
                 about=ref,
                 field="spec.hard",
