@@ -357,7 +357,7 @@ def _title(answer: Coverage) -> str:
     code = _code(answer)
     place = answer.store.description if answer.store else ""
     if code == "store-in-cluster" and place and not answer.doubt:
-        backups = f"the backups of {answer.tool}" if answer.tool else "backups"
+        backups = f"{answer.tool} backups" if answer.tool else "backups"
         title = f"{{object}} {{keeps|keep}} {backups} in {place}, so they are lost with the cluster"
         return f"{title}; {answer.tool} also has no schedule" if answer.has_no_schedules else title
 
