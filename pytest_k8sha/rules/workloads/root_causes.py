@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.commands import command
 from pytest_k8sha.core.finding import RootCause
 from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
-from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_status import (
     CANNOT_START,
-    container_states,
+    all_container_statuses,
     is_terminated,
 )
 from pytest_k8sha.core.model import ObjectRef
@@ -67,10 +67,15 @@ def dead_node_of(pods: Iterable[Object], nodes: Iterable[Object]) -> RootCause |
 
     # A pod keeps the last status that its kubelet posted. One that was failing then has a fault of its own.
     for pod in unready:
-        reasons = {state.get("reason") for state in container_states(pod, "waiting")}
-        if reasons & {"CrashLoopBackOff", *CANNOT_START}:
+        if any(map(_is_failing, all_container_statuses(pod))):
             return None
     return dead_nodes(dead)
+
+
+def _is_failing(container: Object) -> bool:
+    if container.get("restartCount") and not container.get("ready"):
+        return True
+    return value_at(container, "state.waiting.reason") in {"CrashLoopBackOff", *CANNOT_START}
 
 
 def dead_node_of_workload(inventory: Inventory, workload: Workload) -> RootCause | None:

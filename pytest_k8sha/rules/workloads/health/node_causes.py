@@ -123,12 +123,10 @@ def _shortages(state: ClusterState) -> dict[str, str]:
 
 
 def _remedy(pods: Sequence[Object]) -> str:
-    remedy = (
-        "raise the requests of its pods to what they use, so that the scheduler puts fewer there"
-    )
+    remedy = "raise the requests of your workloads there to what they use, so that the scheduler moves some"
     without_request = sum(not pod_resources.requests(pod["spec"]).get("memory") for pod in pods)
     if without_request:
-        remedy += f" (no memory request: {without_request} of {len(pods)})"
+        remedy += f" (no memory request: {without_request} of {len(pods)} pods)"
     return f"{remedy}; first add a node, unless the others have room"
 
 
