@@ -35,6 +35,7 @@ from typing import (
     get_type_hints,
 )
 
+from pytest_k8sha.core import fast_json
 from pytest_k8sha.core.model import Verdict
 
 T = TypeVar("T")
@@ -46,7 +47,8 @@ LONGEST = 400
 """The maximum length of a `Text`, in characters."""
 
 _SEQUENCE: Any = list | tuple
-_shared = lru_cache(maxsize=16_384)(str)
+_CACHE_SIZE = 16_384
+_shared = lru_cache(maxsize=_CACHE_SIZE)(str)
 """Stores each text once, because findings repeat their rule, their remedy, and often their subject."""
 
 
@@ -71,6 +73,26 @@ def read(cls: type[T], data: Any) -> T:
         if is_required or name in data:
             values[name] = convert(data.get(name))
     return cls(**values)
+
+
+def deduplicated(annotation: Any) -> Reader:
+    """Returns a reader that builds equal values once. Use it only for an immutable type.
+
+    Many findings name the same object, and the clusters of a fleet have many equal findings.
+    """
+    convert = reader(annotation)
+    recent: dict[bytes, Any] = {}
+
+    def read_once(data: object) -> Any:
+        key = fast_json.fingerprint(data)
+        value = recent.get(key)
+        if value is None:
+            if len(recent) >= _CACHE_SIZE:
+                recent.clear()
+            value = recent[key] = convert(data)
+        return value
+
+    return read_once
 
 
 @cache

@@ -271,19 +271,26 @@ class _Merger:
         names = list(dict.fromkeys([*declared, *sorted({*facts, *by_cluster})]))
         names.sort(key=lambda name: not name)  # results without a single cluster come last
 
+        unassigned = by_cluster.get("", [])
+        used_by = grouped((name, result) for result in unassigned for name in result.clusters)
+
         views = []
         for name in names:
             uids = tuple(self.uids.get(name, ()))
             view = ClusterView(name, by_cluster.get(name, []), facts.get(name, {}), uids)
-            view.fleet_results = self._fleet_results(view, by_cluster.get("", []))
+            if used_by:
+                view.fleet_results = used_by.get(name, [])
+            else:
+                view.fleet_results = self._inferred_fleet_results(view, unassigned)
             views.append(view)
         return views
 
-    def _fleet_results(self, cluster: ClusterView, unassigned: list[Result]) -> list[Result]:
+    def _inferred_fleet_results(
+        self, cluster: ClusterView, unassigned: list[Result]
+    ) -> list[Result]:
         """Returns those of the results without a single cluster whose test used this one."""
-        is_recorded = any(result.clusters for result in unassigned)
-        if is_recorded or cluster.results or not cluster.facts:
-            return [result for result in unassigned if cluster.name in result.clusters]
+        if cluster.results or not cluster.facts:
+            return []
 
         # Earlier releases did not record that. A cluster without results was started for the tests of its fleet.
         runs = {run.id for run in self.runs if cluster.name in run.clusters}

@@ -12,7 +12,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
-from functools import cached_property
+from functools import cache, cached_property
+from itertools import islice
 from typing import TYPE_CHECKING, Annotated, Any
 
 from pytest_k8sha.core import renamed_tests
@@ -23,7 +24,16 @@ from pytest_k8sha.core.fix import Fix  # noqa: TC001 - `fields.read` evaluates t
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef, Purpose, Severity, Verdict
 from pytest_k8sha.core.reason_code import ReasonCode  # noqa: TC001
-from pytest_k8sha.reports.fields import Counts, Else, RecordedVerdict, Size, Texts, Words, read
+from pytest_k8sha.reports.fields import (
+    Counts,
+    Else,
+    RecordedVerdict,
+    Size,
+    Texts,
+    Words,
+    deduplicated,
+    read,
+)
 from pytest_k8sha.reports.ownership.selection import Selection as Selection
 from pytest_k8sha.reports.run_view import Digest as Digest  # noqa: TC001
 from pytest_k8sha.reports.run_view import RunView as RunView  # noqa: TC001
@@ -42,11 +52,13 @@ WORST_FIRST = (Verdict.FAILED, Verdict.INCONCLUSIVE, Verdict.PASSED, Verdict.NOT
 """The verdict of several results together is the first of these that occurs."""
 
 
+@cache
 def severity_rank(severity: str) -> int:
     """Returns a number to sort by: 4 for critical down to 1 for low, 0 for none."""
     return int(Severity[severity.upper()]) if severity else 0
 
 
+_ObjectRef = Annotated[ObjectRef, deduplicated(ObjectRef)]
 _Mapping = Annotated[dict[str, Any], Else()]
 _Severity = Annotated[
     str, lambda value: str(value).lower() if str(value).lower() in SEVERITIES else ""
@@ -69,13 +81,13 @@ class Finding(RuleFinding):
     team: Words = field(default="", kw_only=True)
     fix: Annotated[Fix | None, Else(None)] = field(default=None, kw_only=True, compare=False)
     targets: Texts = field(default=(), kw_only=True)
-    object: Annotated[ObjectRef | None, Else(None)] = field(
+    object: Annotated[_ObjectRef | None, Else(None)] = field(
         default=None, kw_only=True, compare=False
     )
-    related: Annotated[tuple[ObjectRef, ...], Else(())] = field(
+    related: Annotated[tuple[_ObjectRef, ...], Else(())] = field(
         default=(), kw_only=True, compare=False
     )
-    location: Annotated[Location, Else(Location())] = field(
+    location: Annotated[Location, deduplicated(Location), Else(Location())] = field(
         default=Location(), kw_only=True, compare=False
     )
     symptom_of: Words = field(default="", kw_only=True, compare=False)
@@ -164,7 +176,7 @@ class Earlier:
     run: str
 
 
-@dataclass
+@dataclass(slots=True, weakref_slot=True)
 class Result:
     """The result of one test on one cluster. ``duration`` is in seconds, and ``started`` is ISO 8601."""
 
@@ -173,7 +185,7 @@ class Result:
     suite: Words
     severity: _Severity
     impact: Words
-    controls: Texts
+    controls: Annotated[tuple[str, ...], deduplicated(Texts)]
     why: Words
     remedy: Words
     cluster: Words
@@ -183,7 +195,9 @@ class Result:
     duration: Size
     started: Words
     run: str
-    findings: Annotated[tuple[Annotated[Finding, Else()], ...], Else(())] = ()
+    findings: Annotated[
+        tuple[Annotated[Finding, deduplicated(Finding), Else()], ...], Else(())
+    ] = ()
     subjects: Counts = field(default_factory=dict)
     measures: Annotated[tuple[Measure, ...], _measures, Else(())] = ()
     diagnostics: Annotated[dict[str, Any], Else({})] = field(default_factory=dict)
@@ -275,7 +289,8 @@ class Result:
     @property
     def partly_kept(self) -> bool:
         """Whether the record omits some of the subjects that violate the rule."""
-        return self.failed_subjects > max(1, len(self.with_verdict(Verdict.FAILED)))
+        count = self.failed_subjects
+        return count > 1 and count > len(self.with_verdict(Verdict.FAILED))
 
 
 @dataclass
@@ -468,7 +483,8 @@ class ReportModel:
 
     @property
     def has_several_clusters(self) -> bool:
-        return sum(bool(cluster.name) for cluster in self.clusters) > 1
+        named = (cluster for cluster in self.clusters if cluster.name)
+        return len(list(islice(named, 2))) > 1
 
     @cached_property
     def shown_clusters(self) -> list[ClusterView]:

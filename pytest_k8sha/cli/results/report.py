@@ -72,7 +72,7 @@ def report(
     """
     from pytest_k8sha.cli.results import damaged_records
     from pytest_k8sha.reports import as_json as data
-    from pytest_k8sha.reports import drill, html, load, make, screen, terminal
+    from pytest_k8sha.reports import drill, html, load, make, screen, shared_values, terminal
     from pytest_k8sha.reports.comparison.compare import compare
     from pytest_k8sha.reports.exceptions import apply
     from pytest_k8sha.reports.formats import exports, pdf
@@ -116,40 +116,43 @@ def report(
         path, rules = exceptions_file
         accepted = apply(model, rules, str(path))
 
-    folder = out or current_files[0].parent
-    page = make(current_files, folder, model=model, earlier=earlier_files, exceptions=accepted)
-    exports.write(model, sarif=sarif, junit=junit, openreports=openreports, dot=dot)
-    printed = {}
-    if with_pdf:
-        comparison = compare(model, earlier_model) if earlier_model else None
-        summary_page = html.render_summary(model, comparison)
-        pdf_file = pdf.write(summary_page, page.with_name("report.pdf"))
-        printed["pdf"] = str(pdf_file.resolve())
-
-    digests = list(model.digests)
-    if earlier_model:
-        digests += earlier_model.digests
-
-    if as_json:
-        damaged_records.warn(digests)
-        console.dump(
-            {"page": str(page.resolve()), **printed, **data(model, earlier_model, accepted)}
+    with shared_values.unchanged(model):
+        folder = out or current_files[0].parent
+        page = make(
+            current_files, folder, model=model, earlier=earlier_model or (), exceptions=accepted
         )
-        return
+        exports.write(model, sarif=sarif, junit=junit, openreports=openreports, dot=dot)
+        printed = {}
+        if with_pdf:
+            comparison = compare(model, earlier_model) if earlier_model else None
+            summary_page = html.render_summary(model, comparison)
+            pdf_file = pdf.write(summary_page, page.with_name("report.pdf"))
+            printed["pdf"] = str(pdf_file.resolve())
 
-    warnings = damaged_records.warnings(digests)
-    if not details:  # the result counts the damaged records
-        warnings = [screen.cut(line, 4) for line in warnings[:2]]
+        digests = list(model.digests)
+        if earlier_model:
+            digests += earlier_model.digests
 
-    for line in warnings:
-        console.note(line)
+        if as_json:
+            damaged_records.warn(digests)
+            console.dump(
+                {"page": str(page.resolve()), **printed, **data(model, earlier_model, accepted)}
+            )
+            return
 
-    closing = [f"report: {path}" for path in (page.resolve(), *printed.values())]
-    arguments = recorded_run.arguments(records, exceptions, team, namespace)
-    overview = terminal.Overview(model, earlier_model, accepted, arguments, closing)
-    lines = overview.details() if details else overview.all_lines()
-    for line in lines:
-        console.say(line)
+        warnings = damaged_records.warnings(digests)
+        if not details:  # the result counts the damaged records
+            warnings = [screen.cut(line, 4) for line in warnings[:2]]
+
+        for line in warnings:
+            console.note(line)
+
+        closing = [f"report: {path}" for path in (page.resolve(), *printed.values())]
+        arguments = recorded_run.arguments(records, exceptions, team, namespace)
+        overview = terminal.Overview(model, earlier_model, accepted, arguments, closing)
+        lines = overview.details() if details else overview.all_lines()
+        for line in lines:
+            console.say(line)
 
 
 def _drill_report(

@@ -30,6 +30,8 @@ def _number(text: str) -> int | float:
 
 _FIELD_TYPES = {"seq": int, "time": str, "kind": str, "data": dict, "prev": str, "hash": str}
 _DECODER = json.JSONDecoder(parse_int=_number)
+_DIGITS_AS_ZEROS = bytes.maketrans(b"123456789", b"000000000")
+_LONG_NUMBER = b"0" * len(str(MAX_INT))
 # What orjson writes unlike RFC 8785: 1.0, 1e21, and (in the order of keys) characters beyond
 # U+FFFF.
 _WHOLE_FLOAT = re.compile(rb"\.0[,}\]]")
@@ -53,7 +55,7 @@ def _tail(line: Line) -> bytes:
 def parse(raw: bytes) -> Line | None:
     """The line in ``raw``; None for anything else."""
     try:
-        line = _DECODER.decode(raw.decode("utf-8", "surrogatepass").removeprefix("\ufeff"))
+        line = _decode(raw)
     except (ValueError, RecursionError):
         return None
 
@@ -65,6 +67,17 @@ def parse(raw: bytes) -> Line | None:
     if limits.nested_too_deeply(line):
         return None
     return cast("Line", line)
+
+
+def _decode(raw: bytes) -> Any:
+    """Parses a line. Only one that may have a number above 2^53 - 1 needs the slower `_DECODER`."""
+    from pytest_k8sha.core import fast_json
+
+    # This is faster than a regular expression.
+    has_long_number = _LONG_NUMBER in raw.translate(_DIGITS_AS_ZEROS)
+    if raw.startswith(b'{"') and not has_long_number:
+        return fast_json.loads(raw)
+    return _DECODER.decode(raw.decode("utf-8", "surrogatepass").removeprefix("\ufeff"))
 
 
 def damage(raw: bytes, line: Line) -> str:

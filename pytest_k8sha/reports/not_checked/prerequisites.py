@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.reason_code import ReasonCode
 from pytest_k8sha.reports.labels import plural
+from pytest_k8sha.reports.shared_values import shared
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import ReportModel, Result
@@ -45,6 +46,7 @@ def summary(model: ReportModel, limit: int = len(_NEEDS)) -> str:
     return ", ".join(phrases) + rest
 
 
+@shared
 def _count_by_code(model: ReportModel) -> Counter[ReasonCode]:
     read_only_runs = {run.id for run in model.runs if "--k8sha-impact=observe" in run.argv}
     counts: Counter[ReasonCode] = Counter()

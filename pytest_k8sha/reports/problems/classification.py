@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from pytest_k8sha.core.errors import LOG, UsageError
-from pytest_k8sha.core.model import ObjectRef, Severity
+from pytest_k8sha.core.model import ObjectRef, Severity, Verdict
 from pytest_k8sha.reports import legacy_findings
 from pytest_k8sha.reports.findings import BINDINGS, Offender, foreign_clusters, of_result
 from pytest_k8sha.reports.model import ReportModel, Result, severity_rank
@@ -88,6 +88,9 @@ def _with_causes(model: ReportModel) -> Iterator[tuple[Cause, ClassifiedFinding]
     """Yields the failed findings of all results, each with its cause."""
     foreign = foreign_clusters(model)
     for result in model.results:
+        if result.verdict is not Verdict.FAILED:
+            continue
+
         table = _table_for(result)
         fallback = None
         for finding in of_result(result, foreign=result.cluster in foreign):

@@ -37,6 +37,7 @@ from pytest_k8sha.reports.problems.model import Consequence, Problem
 from pytest_k8sha.reports.problems.ranking import urgency
 from pytest_k8sha.reports.problems.rating import Rating
 from pytest_k8sha.reports.problems.titles import omission, title
+from pytest_k8sha.reports.shared_values import shared
 
 JOINED = 2
 """The maximum number of specific remedies that a problem lists, such as one for nodes and one for zones."""
@@ -65,6 +66,7 @@ _ByObject = dict[tuple[str, str], dict[str, _Group]]
 """The groups by cluster and object, and then by `_key`."""
 
 
+@shared
 @garbage_collection.paused()
 def problems(model: ReportModel) -> list[Problem]:
     """Returns all problems, most urgent first, and then all suggestions. Accepted ones are included. Each failed
@@ -72,6 +74,7 @@ def problems(model: ReportModel) -> list[Problem]:
     return combine_problems(object_problems(model), model)
 
 
+@shared
 @garbage_collection.paused()
 def object_problems(model: ReportModel) -> list[Problem]:
     """Like `problems`, but with a problem for each object and cause. Use these for whatever outlasts a run, such as
