@@ -17,7 +17,7 @@ from pytest_k8sha.core.runtime import garbage_collection
 SOURCES = tomllib.loads((Path(__file__).parents[1] / "ci/test-data.toml").read_text("utf-8"))[
     "source"
 ]
-NOT_PUBLISHED = ("../handbook", "dumps/", "clusters/public-charts.jsonl", "clusters/well-run.jsonl")
+NOT_PUBLISHED = ("../handbook", "dumps/", "clusters/")
 """What has no public source that ci/test-data could download."""
 
 

@@ -46,13 +46,16 @@ def make(
     from pytest_k8sha.reports.comparison.compare import compare
     from pytest_k8sha.reports.html import render, write
     from pytest_k8sha.reports.model import ReportModel
+    from pytest_k8sha.reports.shared_values import unchanged
 
     now = load(records) if model is None else model
     before = earlier if isinstance(earlier, ReportModel) else None
     if not isinstance(earlier, ReportModel) and (paths := list(earlier)):
         before = load(paths)
 
-    return write(render(now, compare(now, before) if before else None, exceptions), out, name)
+    with unchanged(now):
+        page = render(now, compare(now, before) if before else None, exceptions)
+    return write(page, out, name)
 
 
 def as_json(

@@ -1,6 +1,6 @@
 """Renders a model as one static page that sends no requests and is readable without scripts.
 
-The page stays below 10 MB for any record. The most important results are shown in full. Beyond a text budget, results
+The most important results are shown in full. Beyond a text budget, results
 get one line each, and omitted ones are counted. The record contains everything.
 """
 
@@ -20,6 +20,7 @@ from pytest_k8sha import __version__
 from pytest_k8sha.clusters.dependencies.graph import parts_of
 from pytest_k8sha.core import clock, commands, durations, files
 from pytest_k8sha.core.errors import EnvironmentFailure
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.reports import copies, labels, searches
@@ -80,6 +81,8 @@ FAILURE_BUDGET = 3_000_000
 """The total characters for failures that are shown in full. A long to-do list takes a part of them."""
 MATRIX_ROWS = 1_500
 """Beyond this many rows, the matrix omits the checks that passed everywhere; beyond four times as many, all."""
+MATRIX_CLUSTERS = 30
+"""With more clusters than this, the matrix has a column for each verdict, which counts the clusters."""
 PASSED_FOLD = 60
 """With more checks than this, the matrix collapses those that passed on all clusters."""
 
@@ -145,6 +148,8 @@ class Matrix:
     open: dict[str, list[Row]]
     folded: dict[str, list[Row]]
     omitted: int
+    by_verdict: bool = False
+    """Whether its columns are verdicts instead of clusters."""
 
 
 def render(
@@ -490,7 +495,7 @@ def _diagnostics(data: dict[str, Any]) -> list[tuple[str, str]]:
 
 def _matrix(model: ReportModel, anchors: dict[str, str]) -> Matrix:
     """Returns a row for each check, with a cell for each cluster."""
-    matrix = Matrix({}, {}, 0)
+    matrix = Matrix({}, {}, 0, by_verdict=len(model.shown_clusters) > MATRIX_CLUSTERS)
     fold = len(model.groups) > PASSED_FOLD
     for count, group in enumerate(model.groups, 1):
         all_passed = all(result.verdict is Verdict.PASSED for result in group.results)
@@ -498,7 +503,7 @@ def _matrix(model: ReportModel, anchors: dict[str, str]) -> Matrix:
             matrix.omitted += 1
             continue
 
-        cells = _cells(group, model)
+        cells = _cells_by_verdict(group) if matrix.by_verdict else _cells(group, model)
         rows = matrix.folded if all_passed and fold else matrix.open
         rows.setdefault(group.suite, []).append(Row(group, anchors[group.name], cells))
     return matrix
@@ -509,6 +514,20 @@ def _cells(group: Group, model: ReportModel) -> list[Cell]:
     if len(model.shown_clusters) == 1:
         return [_cell(group.results)]
     return [_cell(group.by_cluster.get(cluster.name, [])) for cluster in model.shown_clusters]
+
+
+def _cells_by_verdict(group: Group) -> list[Cell]:
+    """Returns a cell for each verdict, with the clusters on which the check has it."""
+    clusters = grouped((together(results), name) for name, results in group.by_cluster.items())
+
+    cells = []
+    for verdict in WORST_FIRST:
+        names = clusters.get(verdict)
+        if names:
+            cells.append(Cell(verdict, len(names), labels.listed(names, 3)))
+        else:
+            cells.append(Cell(None, 0, ""))
+    return cells
 
 
 def _cell(results: list[Result]) -> Cell:

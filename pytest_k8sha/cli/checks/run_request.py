@@ -88,6 +88,8 @@ class RunRequest:
         self, selection: Selection, pytest_args: Sequence[str] = ()
     ) -> tuple[int, RunOutcome | None]:
         """Runs the selected checks. Returns the exit code, and the outcome if the run wrote a record."""
+        from pytest_k8sha.reports import shared_values
+
         run = self._prepare(selection, pytest_args)
         argv = pytest_process.command_line(run.folder, selection, self._pytest_options(run))
         early_list = self._early_list(run)
@@ -114,8 +116,9 @@ class RunRequest:
                 f"pytest was killed by signal {-pytest_code}; `k8sha recover` removes what it left behind"
             )
 
-        code = outcome.exit_code(code)
-        self._print(outcome, code, early_list.shown if early_list else None)
+        with shared_values.unchanged(outcome.model):
+            code = outcome.exit_code(code)
+            self._print(outcome, code, early_list.shown if early_list else None)
         return code, outcome
 
     def _prepare(self, selection: Selection, pytest_args: Sequence[str]) -> _PreparedRun:

@@ -24,7 +24,7 @@ from pytest_k8sha.reports.recovery.table import recovery_table
 from pytest_k8sha.reports.whatif.answer import is_whole_run
 
 if TYPE_CHECKING:
-    from pytest_k8sha.reports.model import ReportModel
+    from pytest_k8sha.reports.model import ReportModel, Result
 
 FEWEST_CHECKS = 10
 """A run with fewer checks of a suite is about those checks, not about the question of the suite."""
@@ -134,18 +134,31 @@ def _by_cluster(model: ReportModel, ranked: Sequence[Problem]) -> dict[str, RunO
     """Returns the observations of each cluster. Those of a check across clusters count for each."""
     problems = grouped((problem.cluster, problem) for problem in ranked)
     entries = grouped((entry.cluster, entry) for entry in recovery_table(model).entries)
-    shared_results = [result for result in model.results if not result.cluster]
+    shared_results = _results_across_clusters(model)
 
     clusters = {}
     for cluster in model.clusters:
         if cluster.name:
             clusters[cluster.name] = RunObservations(
-                [*cluster.results, *shared_results],
+                [*cluster.results, *shared_results.get(cluster.name, ())],
                 [*problems.get(cluster.name, ()), *problems.get("", ())],
                 cluster.facts,
                 entries.get(cluster.name, ()),
             )
     return clusters or {"": RunObservations(model.results, ranked)}
+
+
+def _results_across_clusters(model: ReportModel) -> dict[str, list[Result]]:
+    """Returns the results without a single cluster, for each cluster of their run."""
+    all_names = [cluster.name for cluster in model.clusters]
+    names_by_run = {run.id: run.clusters for run in model.runs}
+
+    by_cluster: dict[str, list[Result]] = {}
+    for result in model.results:
+        if not result.cluster:
+            for name in names_by_run.get(result.run) or all_names:
+                by_cluster.setdefault(name, []).append(result)
+    return by_cluster
 
 
 def _combined(answers: dict[str, RunAnswer]) -> RunAnswer:

@@ -16,6 +16,7 @@ from pytest_k8sha.reports.not_checked.missing_rights import missing_right
 from pytest_k8sha.reports.recovery.entry import DataEntry, DataState
 from pytest_k8sha.reports.recovery.restore_log import earlier_restores
 from pytest_k8sha.reports.recovery.rows import CHECK, POINTS, PointRow, RestoreRow
+from pytest_k8sha.reports.shared_values import shared
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import ReportModel, Result
@@ -74,6 +75,7 @@ class RecoveryTable:
         return {**self.totals(), "rows": [entry.as_dict() for entry in self.entries]}
 
 
+@shared
 def recovery_table(model: ReportModel) -> RecoveryTable:
     """Returns the table of all clusters of a report."""
     results = [result for result in model.results if result.check == CHECK]
