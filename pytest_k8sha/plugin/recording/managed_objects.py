@@ -43,6 +43,10 @@ class ManagedObjects:
         if not finding.is_failed or ref is None:
             return finding
 
+        # A backup is configured outside the object whose data it saves.
+        if self._spec.suite == "restore" and not finding.fix:
+            return finding
+
         # A patch shows which objects the remedy changes, such as the binding that grants a permission.
         changes = finding.fix.changes if finding.fix else ()
         changed = [ObjectRef(c.kind, c.name, c.namespace, c.api_version) for c in changes]
@@ -77,7 +81,7 @@ class ManagedObjects:
             return True
 
         is_custom = finding.object is not None and _is_custom(finding.object)
-        return is_custom and finding.location.field.startswith("spec.")
+        return is_custom and finding.location.field.startswith(("spec", "metadata"))
 
     def _colocated_pods(self, ref: ObjectRef, finding: Finding) -> list[Object]:
         if ref.kind != "Deployment" or not finding.code.startswith(managers.COLOCATED):

@@ -147,15 +147,17 @@ def check_loaded(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
             judge.skipped(obj, "the cluster has no Prometheus object; another program may read it")
             continue
 
-        problems = _problems(operator_rules.selection(obj, scope))
+        problems = _problems(operator_rules.selection(obj, scope), "metadata.labels")
         if obj["kind"] != "PrometheusRule":
-            problems += _problems(operator_rules.monitor_mistakes(obj, scope))
+            problems += _problems(operator_rules.monitor_mistakes(obj, scope), "spec")
             if operator_rules.target_ports(obj, scope) is None:
                 if obj["kind"] == "PodMonitor" and not problems:
                     judge.skipped(obj, "it selects no pod; its workload may be scaled to zero")
                     continue
                 remedy = "make spec.selector and spec.namespaceSelector match the target, or delete the monitor"
-                problems.append(Problem("it selects no target", "no-target", remedy=remedy))
+                problems.append(
+                    Problem("it selects no target", "no-target", "spec.selector", remedy=remedy)
+                )
         _report(judge, obj, problems, "a server selects it")
 
 
