@@ -46,7 +46,10 @@ EXPECTED: dict[str, tuple[int, list[str]]] = {
     "platform": (
         13,
         [
-            "ClusterRoleBinding labs-deployer gives a tenant more access than it should have",
+            (
+                "ServiceAccount labs/deployer can read every Secret and run commands in every pod in the cluster, "
+                "through ClusterRoleBinding labs-deployer"
+            ),
             "Namespace labs lacks a default-deny NetworkPolicy",
             "Namespace labs has no label that enforces Pod Security",
             "checkout/billing blocks every node drain",
