@@ -37,8 +37,12 @@ NOT_AN_OBJECT = Rule(
 def objects(root: Node) -> list[Node]:
     """Returns the objects of a document: itself, or the items of a list."""
     kind = root.text("kind") or ""
-    items = root.get("items")
-    if not kind.endswith("List") or items is None or not isinstance(items.value, list):
+    items = root.child("items")
+    if not kind.endswith("List") or items is None:
+        return [root]
+    if items.value is None:  # Go programs write an empty list as null
+        return []
+    if not isinstance(items.value, list):
         return [root]
 
     result = []

@@ -98,3 +98,13 @@ def test_the_check_of_a_cluster_does_not_pass_an_empty_file(data, verdict):
 def test_nothing_is_checked_in_a_continuity_file_with_an_empty_list(tmp_path, key):
     (tmp_path / "plan.yaml").write_text(f"{key}: []\n")
     assert CliRunner().invoke(app, ["bcp", "check", str(tmp_path / "plan.yaml")]).exit_code == 5
+
+
+def test_a_list_with_null_items_is_treated_like_an_empty_list(tmp_path):
+    file = tmp_path / "jobs.yaml"
+    file.write_text("{apiVersion: batch/v1, kind: JobList, metadata: {}, items: []}")
+    expected = lint(tmp_path)
+
+    file.write_text("{apiVersion: batch/v1, kind: JobList, metadata: {}, items: null}")
+
+    assert lint(tmp_path) == expected
