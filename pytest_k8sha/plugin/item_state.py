@@ -66,6 +66,8 @@ class Case:
     """The failure's message says all, so no logs are shown."""
     connected: bool = False
     """The set-up has reached the test's clusters, so using them creates none."""
+    uses_copy: bool = False
+    """The check sends its dry runs to the copy of its cluster, and only reads the cluster itself."""
     broken: str = ""
     """The reason of the first failed attempt, if the item is rerun, for example by pytest-rerunfailures."""
 

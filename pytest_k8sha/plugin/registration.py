@@ -22,6 +22,7 @@ from pytest_k8sha.plugin.fixture_support.questions import Questions
 from pytest_k8sha.plugin.fixture_support.tenant_cleanup import TenantCleanup
 from pytest_k8sha.plugin.output.terminal import Terminal
 from pytest_k8sha.plugin.output.waits import Waits
+from pytest_k8sha.plugin.rehearsals.dry_run_checks import DryRunChecks
 from pytest_k8sha.plugin.searches.fault_search import FaultSearch
 from pytest_k8sha.plugin.searches.invariants import InvariantCheck
 from pytest_k8sha.plugin.verdicts import Verdicts
@@ -49,6 +50,8 @@ def register(session: Session) -> None:
         from pytest_k8sha.plugin.rehearsals.copy_lifecycle import CopyLifecycle
 
         manager.register(CopyLifecycle(session), "k8sha-copies")
+    if session.options.whatif and not session.options.whatif.change:
+        manager.register(DryRunChecks(session), "k8sha-dry-run-checks")
 
     if session.role == "worker":
         from pytest_k8sha.plugin.parallel.cluster_locks import ClusterLocks

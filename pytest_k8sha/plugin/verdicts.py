@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager, suppress
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -26,7 +27,7 @@ from pytest_k8sha.core.errors import (
     WaitFailed,
     WaitTimeout,
 )
-from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.core.network import api_only
 from pytest_k8sha.core.reason_code import ReasonCode
 from pytest_k8sha.core.safety.json_values import plain
@@ -37,6 +38,7 @@ from pytest_k8sha.plugin.output import pytest_reports
 from pytest_k8sha.plugin.output.failure_text import Body
 from pytest_k8sha.plugin.output.masking import mask_report, mask_result
 from pytest_k8sha.plugin.recording import purposes, stored_findings, teams, unread_resources
+from pytest_k8sha.plugin.rehearsals import dry_run_checks
 from pytest_k8sha.plugin.unusable_clusters import ATTRIBUTE, Unusable, require_usable
 from pytest_k8sha.rules.check_index import function_of
 from pytest_k8sha.rules.system_checks import INDEX_FILE, SYSTEM_ABSENT, api_groups, lacks_system
@@ -81,7 +83,10 @@ class Verdicts:
     def _connect(self, case: Case) -> None:
         """Reaches the test's clusters. Raises if they do not meet its requirements."""
         session = self.session
-        skip_reason = unfit_for(session, case.needs)
+        case.uses_copy = dry_run_checks.uses_copy(session, case)
+        needs = replace(case.needs, impact=Impact.OBSERVE) if case.uses_copy else case.needs
+
+        skip_reason = unfit_for(session, needs)
         if skip_reason:
             raise skip_reason
 
@@ -93,7 +98,9 @@ class Verdicts:
             names = session.names
 
         require_usable(session, case, names)
-        twin_checks.set_up(session, case)
+        if not case.uses_copy:
+            twin_checks.set_up(session, case)
+
         for name in names:
             cluster = session.cluster(name)
             case.connected = True
@@ -102,7 +109,7 @@ class Verdicts:
             if cluster.is_read_only and case.is_bundled:
                 cluster.retries.enabled = True
                 self._retrying.append(cluster.retries)
-            require_of_cluster(session, name, case.needs)
+            require_of_cluster(session, name, needs)
 
     # pytest ignores a hook whose name does not begin with "pytest_".
     @pytest.hookimpl(wrapper=True, specname="pytest_runtest_setup")

@@ -24,6 +24,7 @@ _SCENARIOS = {
     "AVL-WIF-008": "the scale-up of the standby",
     "AVL-CHG-": "the change",
     "AVL-UPG-": "the upgrade",
+    "TEN-": "the requests of tenants",
 }
 
 

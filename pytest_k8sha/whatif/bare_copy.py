@@ -19,11 +19,11 @@ from pytest_k8sha.clusters.providers.local.commands import (
 )
 from pytest_k8sha.clusters.providers.local.control import Control
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
-from pytest_k8sha.clusters.providers.twin import changeable, control_plane, definitions
+from pytest_k8sha.clusters.providers.twin import changeable, control_plane, definitions, loader
 from pytest_k8sha.clusters.providers.twin.options import TwinOptions
 from pytest_k8sha.clusters.providers.twin.policies import BINDINGS, POLICIES
 from pytest_k8sha.clusters.providers.twin.provider import TwinProvider
-from pytest_k8sha.clusters.providers.twin.resources import DEFINITIONS
+from pytest_k8sha.clusters.providers.twin.resources import DEFINITIONS, RBAC
 from pytest_k8sha.clusters.providers.twin.store import Store
 from pytest_k8sha.core.kubernetes.disruption_budgets import needs_scale
 from pytest_k8sha.core.kubernetes.objects import group_of, name_of
@@ -96,7 +96,7 @@ def start(
         provider = LocalProvider() if state.provider == LocalProvider.name else TwinProvider()
         faults = provider.faults(state)
         client = nodes.connect(Path(state.kubeconfig), Path(state.place) / "config")
-        placement = Placement(source, client, Store(etcd, batch=1))
+        placement = Placement(source, client, Store(etcd, batch=1), state)
         store = Store(etcd)
         with etcd.keep_alive(0, timeout=TIMEOUT):
             for component in (CONTROLLER_MANAGER, SCHEDULER, KWOK):
@@ -125,6 +125,9 @@ def start(
 
             pods = chain(placement.original_pods(source.replicas), _finished_pods(source))
             store.replace("pods", pods)
+
+            if not used:  # a used copy has them; the dry runs of the isolation checks need them
+                loader.write(state, snapshot, RBAC, run=False)
 
             control_plane.start_api_server(state, client)
             if used:

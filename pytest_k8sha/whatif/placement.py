@@ -16,6 +16,7 @@ from pytest_k8sha.whatif.pod_watch import TIMEOUT, PodWatch
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.providers.base import ClusterState
     from pytest_k8sha.clusters.providers.twin.store import Store
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.whatif.replicas import Replica, Source
@@ -36,7 +37,10 @@ class Placement:
 
     _watch: PodWatch
 
-    def __init__(self, source: Source, client: Client, store: Store) -> None:
+    def __init__(
+        self, source: Source, client: Client, store: Store, copy: ClusterState | None = None
+    ) -> None:
+        self.copy = copy
         self.source = source
         self.client = client
         self._store = store

@@ -15,6 +15,7 @@ from pytest_k8sha.whatif.replicas import Source
 from pytest_k8sha.whatif.rescheduling import Rescheduling
 
 if TYPE_CHECKING:
+    from pytest_k8sha.clusters.providers.base import ClusterState
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.whatif.outcomes import Scenario, ScenarioOutcome
@@ -57,6 +58,12 @@ class Sweep:
         self._placement, self._faults = self._stack.enter_context(copy)
         self._admission = Admission(self.source, self._placement.client)
         self._started = True
+
+    def running_copy(self) -> ClusterState:
+        """Starts the copy, and returns it to a caller that changes nothing."""
+        self.start()
+        assert self._placement.copy  # noqa: S101 - `bare_copy.start` sets it
+        return self._placement.copy
 
     def close(self) -> None:
         self._started = False

@@ -38,7 +38,7 @@ def mark(session: Session, case: Case) -> dict[str, bool]:
     """Returns the record field of a result that comes from a copy."""
     is_rehearsal = case.spec is not None and case.spec.id.startswith(allowed_checks.REHEARSALS)
     names = _clusters(session, case)
-    if is_rehearsal or twins(session, names) or _twin_contexts(session, names):
+    if is_rehearsal or case.uses_copy or twins(session, names) or _twin_contexts(session, names):
         return {"on_copy": True}
     return {}
 

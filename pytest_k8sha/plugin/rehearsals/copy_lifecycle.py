@@ -10,7 +10,12 @@ from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.runtime.unexpected_errors import describe_unexpected
 from pytest_k8sha.plugin.item_state import case_of
-from pytest_k8sha.whatif.selection import DEFAULT_REHEARSALS, STANDBY_REHEARSAL, WhatIf
+from pytest_k8sha.whatif.selection import (
+    DEFAULT_REHEARSALS,
+    DRY_RUN_CHECKS,
+    STANDBY_REHEARSAL,
+    WhatIf,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -34,11 +39,12 @@ class CopyLifecycle:
 
     @pytest.hookimpl(trylast=True)
     def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
-        """Moves the checks with scenarios behind the other tests of their cluster, so that none waits for the copy."""
+        """Moves the checks that use the copy behind the other tests of their cluster, so that none waits for it."""
         if not self._may_start_early():
             return
 
-        moved = [item for item in items if self._runs_scenarios(item) or _reads_all_kinds(item)]
+        moved = [item for item in items if _sends_dry_runs(item)]
+        moved += [item for item in items if self._runs_scenarios(item) or _reads_all_kinds(item)]
         ordered = [item for item in items if item not in moved]
         for item in moved:
             cluster = _cluster_of(item)
@@ -107,6 +113,11 @@ class CopyLifecycle:
         if case.spec.id == _SELECTED_SCENARIOS:
             return bool(self._whatif.lost_nodes or self._whatif.drain)
         return case.spec.id in DEFAULT_REHEARSALS
+
+
+def _sends_dry_runs(item: pytest.Item) -> bool:
+    case = case_of(item)
+    return bool(case and case.spec and case.spec.id in DRY_RUN_CHECKS)
 
 
 def _reads_all_kinds(item: pytest.Item) -> bool:

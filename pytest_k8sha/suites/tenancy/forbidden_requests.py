@@ -81,7 +81,12 @@ class Attempt:
             target.name if verb != "create" else "",
         )
 
-    @property
+    @cached_property
+    def unnamed_pair(self) -> Pair:
+        """Like `pair`, for all objects of the resource."""
+        return replace(self.pair, name="")
+
+    @cached_property
     def namespace(self) -> str:
         target = Target.of(self.path)
         # For a request by name, the API server authorizes a Namespace within that namespace.
@@ -313,8 +318,24 @@ def forbid_all(
 ) -> None:
     """Like `forbid`, for every persona of the tenants and every attempt."""
     for persona in (persona for tenant in tenants for persona in tenant.personas.values()):
-        for attempt in attempts:
-            forbid(judge, persona, attempt, by=by)
+        forbid_each(judge, persona, attempts, by=by)
+
+
+def forbid_each(
+    judge: Judge, persona: Persona, attempts: Sequence[Attempt], *, by: Iterable[str]
+) -> None:
+    """Like `forbid`, for every attempt.
+
+    Where permissions are computed, as on the copy of a read-only run, attempts in several namespaces are sent only if
+    RBAC allows them. Their number grows with the square of the tenants.
+    """
+    namespaces = {attempt.namespace for attempt in attempts}
+    if len(namespaces) > 1 and persona.cluster.snapshot.read_only:
+        _forbid_authorized(judge, [persona], attempts, by)
+        return
+
+    for attempt in attempts:
+        forbid(judge, persona, attempt, by=by)
 
 
 def scope_of(namespaces: Sequence[str]) -> str:
@@ -440,16 +461,23 @@ def forbid_accounts(
 ) -> None:
     """Like `forbid` for each service account of the tenants that is not a persona, because pods can run as any of them.
     Most have no permissions, so only attempts that the authorizers allow are sent."""
+    accounts = []
+    for tenant in tenants:
+        accounts += [each for each in tenant.people() if each not in tenant.personas.values()]
+
+    _forbid_authorized(judge, accounts, attempts, by)
+
+
+def _forbid_authorized(
+    judge: Judge, personas: Sequence[Persona], attempts: Sequence[Attempt], by: Iterable[str]
+) -> None:
+    """Reviews the attempts for each persona, and sends those that the authorizers allow."""
     by_namespace = grouped((attempt.namespace, attempt) for attempt in attempts)
 
     def attempts_in(spaces: Sequence[str]) -> list[Attempt]:
         return [attempt for space in spaces for attempt in by_namespace[space]]
 
-    questions = []
-    for tenant in tenants:
-        for account in tenant.people():
-            if account not in tenant.personas.values():
-                questions.append((account, list(by_namespace)))
+    questions = [(persona, list(by_namespace)) for persona in personas]
 
     reviews = []
     for account, spaces in group_by_bindings(questions):
@@ -468,10 +496,17 @@ def _judge_account(
     allowed = {pair for pair, _ in scan.allowed}
     authorized = []
     if allowed:  # Most accounts have no permissions, and there can be many attempts.
-        authorized = [a for a in attempts if allowed & {a.pair, replace(a.pair, name="")}]
+        authorized = [a for a in attempts if allowed & {a.pair, a.unnamed_pair}]
 
-    for attempt in authorized:
-        forbid(judge, account, attempt, by=by)
+    for in_namespace in grouped((each.namespace, each) for each in authorized).values():
+        earlier = len(judge.findings)
+        for attempt in in_namespace:
+            forbid(judge, account, attempt, by=by)
+
+        # The other namespaces of the scan have the same bindings, so they would repeat the finding.
+        has_failed = any(finding.is_failed for finding in judge.findings[earlier:])
+        if has_failed and account.cluster.snapshot.read_only:
+            break
 
     scoped = about_persona(judge, account, scan.spaces)
     subject = f"{account} {format_namespaces(scan.spaces)}"
@@ -487,9 +522,7 @@ def _pairs_to_review(attempts: Sequence[Attempt], *, named: bool) -> list[Pair]:
     """Returns the permissions to review for the attempts. Attempts on different namespaces differ only in the name; the
     names in rules are reviewed separately."""
     return list(
-        dict.fromkeys(
-            attempt.pair if named else replace(attempt.pair, name="") for attempt in attempts
-        )
+        dict.fromkeys(attempt.pair if named else attempt.unnamed_pair for attempt in attempts)
     )
 
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.providers.twin.gaps import listed
 from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
 from pytest_k8sha.clusters.providers.twin.provider import about
-from pytest_k8sha.clusters.providers.twin.resources import DEFINITIONS
+from pytest_k8sha.clusters.providers.twin.resources import DEFINITIONS, RBAC
 from pytest_k8sha.clusters.providers.twin.snapshot import remedy_for
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.finding import Finding
@@ -29,12 +29,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.judge import Judge
 
-_RBAC = [
-    "roles.rbac.authorization.k8s.io",
-    "rolebindings.rbac.authorization.k8s.io",
-    "clusterroles.rbac.authorization.k8s.io",
-    "clusterrolebindings.rbac.authorization.k8s.io",
-]
+THE_COPY = ObjectRef.for_name("the copy")
 _POLICIES = [
     "validatingadmissionpolicies.admissionregistration.k8s.io",
     "validatingadmissionpolicybindings.admissionregistration.k8s.io",
@@ -44,7 +39,7 @@ _FLOW_CONTROL = [
     for name in ("flowschemas", "prioritylevelconfigurations")
 ]
 _SERVER_READS = {
-    ("TEN-",): [*_RBAC, "serviceaccounts", DEFINITIONS],
+    ("TEN-",): [*RBAC, "serviceaccounts", DEFINITIONS],
     ("TEN-", "AVL-STA-", "AVL-WBH-"): ["namespaces"],
     ("TEN-FLW-",): _FLOW_CONTROL,
     (*ADMISSION, "AVL-STA-005"): [
@@ -65,15 +60,20 @@ _ADMISSION_FILE = "--admission-control-config-file"
 class Evaluation:
     """Watches one check on a copy, and revises the findings that may not hold for the source.
 
-    Call `start` before the check's fixtures, `revise` after the check, and `stop` in any case.
+    Call `start` before the check's fixtures, `revise` after the check, and `stop` in any case. See
+    `SourceAdmission` for ``source``.
     """
 
-    def __init__(self, cluster: Cluster, check: str, judge: Judge) -> None:
+    _remedy = ON_SOURCE
+
+    def __init__(
+        self, cluster: Cluster, check: str, judge: Judge, *, source: Cluster | None = None
+    ) -> None:
         self._cluster = cluster
         self._check = check
         self._judge = judge
         self._about = about(cluster.state)
-        self._source = SourceAdmission(cluster)
+        self._source = SourceAdmission(cluster, source)
         self._log = RequestLog(cluster.client.who, self._about.unread, judge.findings)
 
     def start(self) -> None:
@@ -133,9 +133,10 @@ class Evaluation:
             doubts = [f"cannot tell whether the source would answer the same: {error}"]
 
         for doubt in doubts:
-            self._judge.inconclusive(
-                ObjectRef.for_name("the copy"), f"{doubt}; remedy: {ON_SOURCE}"
-            )
+            self._add_doubt(doubt)
+
+    def _add_doubt(self, doubt: str) -> None:
+        self._judge.inconclusive(THE_COPY, f"{doubt}; remedy: {ON_SOURCE}")
 
     def _revised(self) -> Iterator[Finding]:
         """Yields the findings, with a failure made inconclusive if the source might deny what the copy admitted.
@@ -150,9 +151,7 @@ class Evaluation:
                 _WITHOUT_REQUEST
             )
             if write and is_admitted and (deniers := self._possible_deniers(write)):
-                reason = (
-                    f"the copy admits it, but does not run {listed(deniers)}; remedy: {ON_SOURCE}"
-                )
+                reason = f"the copy admits it, but does not run {listed(deniers)}; remedy: {self._remedy}"
                 yield Finding.inconclusive(
                     finding.subject,
                     reason,

@@ -19,10 +19,14 @@ _GROUP = "admissionregistration.k8s.io"
 
 
 class SourceAdmission:
-    """Finds the webhooks, policies and API server flags of the source, in the copied objects."""
+    """Finds the webhooks, policies and API server flags of the source, in the copied objects.
 
-    def __init__(self, cluster: Cluster) -> None:
-        self._cluster = cluster
+    The copy of the rehearsals lacks some of these objects, and all mutating policies. They are read from ``source``.
+    """
+
+    def __init__(self, cluster: Cluster, source: Cluster | None = None) -> None:
+        self._copy = cluster
+        self._cluster = source or cluster
 
     def skipped_for(self, write: Write) -> list[str]:
         """Names the webhooks and unenforced policies that may see this request in the source."""
@@ -74,14 +78,21 @@ class SourceAdmission:
                 for webhook in configuration.get("webhooks") or ():
                     matchers.append((f"webhook {webhook['name']}", webhook))
 
-        unenforced = about(self._cluster.state).unenforced_policies
-        if not unenforced:
-            return matchers
-
-        for policy in snapshot.of_kind(_GROUP, "ValidatingAdmissionPolicy"):
-            if name_of(policy) in unenforced:
-                match = policy["spec"].get("matchConstraints") or {}
-                # A policy's resourceRules correspond to the rules of a webhook.
-                like_webhook = {**match, "rules": match.get("resourceRules")}
-                matchers.append((f"policy {name_of(policy)}", like_webhook))
+        for policy in self._inactive_policies():
+            match = policy["spec"].get("matchConstraints") or {}
+            # A policy's resourceRules correspond to the rules of a webhook.
+            like_webhook = {**match, "rules": match.get("resourceRules")}
+            matchers.append((f"policy {name_of(policy)}", like_webhook))
         return matchers
+
+    def _inactive_policies(self) -> list[Object]:
+        snapshot = self._cluster.snapshot
+        policies: list[Object] = []
+        if self._cluster is not self._copy:
+            policies += snapshot.of_kind(_GROUP, "MutatingAdmissionPolicy")
+
+        unenforced = about(self._copy.state).unenforced_policies
+        if unenforced:
+            validating = snapshot.of_kind(_GROUP, "ValidatingAdmissionPolicy")
+            policies += [policy for policy in validating if name_of(policy) in unenforced]
+        return policies

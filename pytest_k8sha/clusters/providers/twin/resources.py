@@ -5,6 +5,12 @@ from __future__ import annotations
 DEFINITIONS = "customresourcedefinitions.apiextensions.k8s.io"
 API_SERVICES = "apiservices.apiregistration.k8s.io"
 REVISIONS = "controllerrevisions.apps"
+RBAC = (
+    "roles.rbac.authorization.k8s.io",
+    "rolebindings.rbac.authorization.k8s.io",
+    "clusterroles.rbac.authorization.k8s.io",
+    "clusterrolebindings.rbac.authorization.k8s.io",
+)
 REQUIRED = ("nodes", "pods")
 MAX_OBJECT_BYTES = 16 * 2**20
 """etcd allows 1.5 MiB of protobuf by default, and JSON needs six bytes for a control character."""

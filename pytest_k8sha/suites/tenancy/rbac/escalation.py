@@ -20,6 +20,7 @@ from pytest_k8sha.suites.tenancy.forbidden_requests import (
     Attempt,
     forbid,
     forbid_all,
+    forbid_each,
     forbid_rights,
     positive_control,
 )
@@ -103,8 +104,9 @@ def judge_bindings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
         namespaces = [*tenant.namespaces, *neighbours, "kube-system"]
         if not positive_control(judge, cluster.client, _binding_attempt(persona, tenant.namespace)):
             return
-        for namespace in (*namespaces, ""):
-            forbid(judge, persona, _binding_attempt(persona, namespace), by=REFUSED_BY)
+
+        attempts = [_binding_attempt(persona, namespace) for namespace in (*namespaces, "")]
+        forbid_each(judge, persona, attempts, by=REFUSED_BY)
 
     # Not by name: tenants share their permissions by binding the roles that a rule names.
     pairs = [Pair("bind", RBAC_API, resource) for resource in ("roles", "clusterroles")]
