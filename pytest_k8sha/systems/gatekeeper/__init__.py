@@ -30,7 +30,11 @@ _SHUTDOWN = GracefulShutdown(
 SYSTEM = System(
     "Gatekeeper",
     __name__,
-    reads=[ReadRule("constraints.gatekeeper.sh", ["*"], ["tenancy"])],
+    reads=[
+        ReadRule("constraints.gatekeeper.sh", ["*"], ["tenancy"]),
+        ReadRule("templates.gatekeeper.sh", ["constrainttemplates"], ["tenancy"]),
+        ReadRule("expansion.gatekeeper.sh", ["expansiontemplate"], ["tenancy"]),
+    ],
     namespaces=["gatekeeper-system"],
     provides=[
         AddOn(enforcement_settings=["enforcementAction deny"], graceful_shutdowns=[_SHUTDOWN]),

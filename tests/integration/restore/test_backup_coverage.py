@@ -27,6 +27,7 @@ from pytest_k8sha.disaster_recovery.backup.plan import RestorePlan
 from pytest_k8sha.rules import mutants, permissions
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.mutants import Mutant
+from pytest_k8sha.suites.restore.backup_mistakes import check_backups
 from pytest_k8sha.suites.restore.coverage import check_coverage
 from pytest_k8sha.systems import cloudnativepg, csi_snapshots, longhorn, velero
 from pytest_k8sha.systems.velero.last_success import check_last_success
@@ -102,6 +103,10 @@ class Lab:
         with suppress(NotEvaluated, ApiError):  # its judge then has no findings
             check_scope(reader, judges["RST-VEL-008"])
             check_last_success(reader, judges["RST-VEL-009"])
+
+        judges["RST-CFG-001"] = Judge()
+        with suppress(NotEvaluated):
+            check_backups(reader, judges["RST-CFG-001"])
         return judges
 
 
@@ -179,7 +184,12 @@ class TestWithVelero:
     @pytest.mark.proof
     def test_the_good_set_up_passes(self, lab):
         verdicts = {check: judge.conclude()[0] for check, judge in lab.judge().items()}
-        assert verdicts == {"RST-COV-001": PASSED, "RST-VEL-008": PASSED, "RST-VEL-009": PASSED}
+        assert verdicts == {
+            "RST-COV-001": PASSED,
+            "RST-VEL-008": PASSED,
+            "RST-VEL-009": PASSED,
+            "RST-CFG-001": PASSED,
+        }
 
     @pytest.mark.parametrize(
         "name",

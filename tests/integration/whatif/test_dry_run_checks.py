@@ -40,7 +40,7 @@ webhooks:
   admissionReviewVersions: [v1]
   sideEffects: None
   failurePolicy: Ignore
-  clientConfig: {service: {namespace: hooked, name: absent}}
+  clientConfig: {service: {namespace: kube-system, name: absent}}
   namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: hooked}}
   rules: [{apiGroups: [""], apiVersions: [v1], operations: [UPDATE], resources: [namespaces]}]
 """
@@ -89,25 +89,32 @@ def source(tmp_path_factory):
 
         cluster = owner.kept("source", Impact.DISRUPT)
         cluster.apply(list(source_objects()))
+
+        # The namespaces of a run are not taken for tenants.
+        unlabeled = {"metadata": {"labels": dict.fromkeys(cluster.run.labels)}}
+        for team in TEAMS:
+            cluster.resource("v1", "Namespace").patch(team, unlabeled)
         yield cluster
     finally:
         owner.run("down", "--all")
 
 
-@pytest.fixture(scope="module", params=["check", "pytest"])
+@pytest.fixture(
+    scope="module",
+    params=[[], ["--k8sha-impact=observe", "--k8sha-rehearse-patches"]],
+    ids=["plain pytest", "as k8sha check"],
+)
 def model(request, source, tmp_path_factory):
     """`k8sha check` has the copy for patches. Plain pytest has a smaller one, and only the cluster's ceiling."""
     home = Home(tmp_path_factory.mktemp("run"))
-    cluster = f"prod=context,kubeconfig={source.state.kubeconfig}"
-    record = home.work / "k8sha-out" / "record.jsonl"
+    record = home.work / "record.jsonl"
 
-    if request.param == "check":
-        home.run("check", f"--cluster={cluster}", "--skip=AVL-API,AVL-CRT", timeout=600)
-    else:
-        tests = select(["AVL-WIF-002", "TEN-ACC-002", *DRY_RUN_CHECKS]).paths
-        options = ["--k8sha-whatif", f"--k8sha-cluster={cluster}", f"--k8sha-record={record}"]
-        argv = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", *tests, *options]
-        processes.run(argv, env=home.env, cwd=home.work, timeout=600, check=False)
+    argv = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "--k8sha-whatif"]
+    argv += select(["AVL-WIF-002", "TEN-ACC-002", *DRY_RUN_CHECKS]).paths
+    argv += [f"--k8sha-cluster=prod=context,kubeconfig={source.state.kubeconfig}"]
+    argv += [f"--k8sha-record={record}", *request.param]
+    processes.run(argv, env=home.env, cwd=home.work, timeout=600, check=False)
+
     return reports.load([record])
 
 

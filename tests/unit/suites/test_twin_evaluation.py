@@ -12,8 +12,12 @@ from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.rules.catalogue import Catalogue
 from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.tenancy import credentials
 from pytest_k8sha.rules.tenancy.impersonation import by_kubeconfig
+from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 from pytest_k8sha.suites.twin import allowed_checks
+from pytest_k8sha.suites.twin.dry_run_copy import tenant_on
+from pytest_k8sha.suites.twin.dry_run_evaluation import DryRunEvaluation
 from pytest_k8sha.suites.twin.evaluation import Evaluation
 
 
@@ -81,6 +85,42 @@ def test_the_flags_of_the_source_limit_the_verdict(
     judge.that(on_copy == "passed", "a pod", seen="")
     evaluation.revise()
     assert judge.conclude()[0] == expected
+
+
+@pytest.mark.parametrize(
+    ("only_rbac", "flag", "user", "may_pass"),
+    [
+        (True, "--v=2", "alice", True),
+        (False, "--v=2", "alice", False),
+        (True, "--disable-admission-plugins=ValidatingAdmissionPolicy", "alice", False),
+        (True, "--v=2", "", False),
+    ],
+    ids=["only RBAC", "cloud authorizer", "no policies", "own kubeconfig"],
+)
+def test_dry_runs_pass_only_if_the_source_decides_like_the_copy(only_rbac, flag, user, may_pass):
+    source = twin(flag)
+    source.snapshot.derived = lambda *_: SimpleNamespace(only_rbac=only_rbac)
+    tenant = Tenant(source, "acme", ("acme",), {"admin": Persona(source, "admin", user=user)})
+    judge = Judge()
+    evaluation = DryRunEvaluation(twin(), "TEN-NSP-001", judge, [tenant], {})
+
+    judge.passed("a request")
+    evaluation.revise()
+
+    assert (not evaluation.doubts) is may_pass
+
+
+def test_a_persona_with_its_own_login_is_impersonated_on_the_copy(monkeypatch):
+    monkeypatch.setattr(credentials, "proved", lambda _, connect: connect())
+    monkeypatch.setattr(credentials, "seen", lambda _: {"username": "alice", "groups": ["acme"]})
+    source = twin()
+    admin = Persona(source, "admin", connect=lambda _: source.client)
+    copy = twin()
+    copy.client.impersonate = lambda user, groups: ("copy", user, groups)
+
+    tenant = tenant_on(copy, Tenant(source, "acme", ("acme",), {"admin": admin}))
+
+    assert tenant.admin.client == ("copy", "alice", ("acme",))
 
 
 def test_redacted_policies_give_no_verdict() -> None:

@@ -197,6 +197,17 @@ def amount_mistakes(obj: Object, file: Path, rule: Rule) -> list[Finding]:
     return result.findings
 
 
+def count_mistakes(objects: Sequence[Object], relations: Sequence[Relation]) -> list[Finding]:
+    """Applies the limits and quorums among the relations to the objects of their kinds."""
+    result = Evaluation({})
+    roots = [Field(obj, FieldPath(obj)) for obj in objects]
+    for relation in relations:
+        if isinstance(relation, (Limit, Quorum)):
+            fields = [match for root in roots for match in find(root, relation.at)]
+            _check_amounts(relation, fields, result)
+    return result.findings
+
+
 def _check_amounts(relation: Relation, fields: Sequence[Field], result: Evaluation) -> None:
     """Applies a relation about numbers or times: a limit, a quorum or a schedule."""
     if isinstance(relation, Limit):

@@ -131,7 +131,7 @@ def separate_selectors(whole_set: WholeSet) -> Iterator[Finding]:
                 continue
 
             for index, peer in enumerate(peers):
-                if not _is_split_peer(peers, index) or any(_dns_peers([peer], at)):
+                if not is_split_peer(peers, index) or any(_dns_peers([peer], at)):
                     continue
 
                 pods = indexes.template_labels(namespace), indexes.pod_labels(namespace)
@@ -143,7 +143,7 @@ def separate_selectors(whole_set: WholeSet) -> Iterator[Finding]:
                     )
 
 
-def _is_split_peer(peers: list[Object], index: int) -> bool:
+def is_split_peer(peers: list[Object], index: int) -> bool:
     """Whether a peer has only a podSelector, and the one before it, or the only other one, only a namespaceSelector."""
     if index == 0 and len(peers) != 2:
         return False
