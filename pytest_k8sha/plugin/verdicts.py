@@ -198,6 +198,7 @@ class Verdicts:
             case.judged = True
         if error is None and case.judged:
             error = _caught_refusal(case)
+        error = case.judge.gaps.ending(error)
 
         self._adapt_to_managers(case)
         verdict, reason = _verdict_of(case, report, error)

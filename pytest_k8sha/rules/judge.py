@@ -13,6 +13,7 @@ from pytest_k8sha.core.finding import Details, Finding, ref_of
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.core.text import listed
+from pytest_k8sha.rules.gaps import ReadGaps
 
 LISTED = 2
 """The maximum number of skip reasons, and of subjects for each, that the reason of a verdict lists."""
@@ -60,6 +61,8 @@ class Judge:
     """Summaries of probe results, for the record (`pytest_k8sha.faults.probes.summary`)."""
     namespace: str = ""
     """The namespace of the violations that name none."""
+    gaps: ReadGaps = field(default_factory=ReadGaps, repr=False)
+    """The kinds that the check needed and could not list."""
 
     def within(self, namespace: str) -> Judge:
         """Returns a judge that adds to the same findings, and attributes violations to a namespace."""
@@ -71,7 +74,7 @@ class Judge:
             if finding.is_failed:
                 self.findings.append(self._with_defaults(finding))
             else:
-                self.findings.append(_abridged(finding))
+                self.findings.append(_abridged(self.gaps.qualify(finding)))
 
     def _with_defaults(self, finding: Finding) -> Finding:
         return replace(
@@ -143,6 +146,7 @@ class Judge:
 
     def unfinished(self, error: BaseException | None = None) -> str:
         """Returns why the check ended before it had evaluated every subject; empty if it finished."""
+        error = self.gaps.ending(error)
         if error is None:
             return ""
         return str(error) or type(error).__name__
@@ -153,6 +157,7 @@ class Judge:
         A violation fails the check, whatever happened later. An error is never a denial: it makes the check
         inconclusive.
         """
+        error = self.gaps.ending(error)
         count = self.count()
         failed = [f for f in self.findings if f.verdict is Verdict.FAILED]
         if failed:

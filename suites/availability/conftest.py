@@ -64,18 +64,47 @@ def namespaces(request: pytest.FixtureRequest) -> list[str]:
 
 
 @pytest.fixture
-def inventory(
+def _observing_judge(request: pytest.FixtureRequest) -> Judge | None:
+    """The judge of a bundled check that only observes. Only those are written to go on without an unread kind."""
+    from pytest_k8sha.core.model import Impact
+    from pytest_k8sha.plugin.item_state import case_of
+
+    case = case_of(request.node)
+    if case and case.spec and case.is_bundled and case.spec.impact is Impact.OBSERVE:
+        return case.judge
+    return None
+
+
+@pytest.fixture
+def _readable_inventory(
     cluster: Cluster,
     namespaces: list[str],
     _inventory_reader: Callable[[Cluster, list[str]], Inventory],
+    _observing_judge: Judge | None,
 ) -> Inventory:
+    from pytest_k8sha.core.errors import ApiError
+    from pytest_k8sha.rules.workloads import partial_inventory
+
+    if _observing_judge is None or not partial_inventory.refusals(cluster):
+        return _inventory_reader(cluster, namespaces)
+
+    with ApiError.suppress(403):
+        _inventory_reader(cluster, namespaces)  # waits for new workloads, if it can see them
+    return partial_inventory.read(cluster, namespaces, _observing_judge)
+
+
+@pytest.fixture
+def inventory(_readable_inventory: Inventory) -> Inventory:
     """The workloads of the cluster, once newly created ones have their pods.
 
     Covers all non-system namespaces, unless ``--k8sha-namespace`` selects others.
     """
     from pytest_k8sha.core.errors import NotEvaluated
 
-    objects = _inventory_reader(cluster, namespaces)
+    objects = _readable_inventory
+    if objects.unread.refusals:
+        return objects  # it is unknown whether the cluster is empty
+
     if not any(
         (
             objects.workloads,

@@ -283,6 +283,7 @@ def _evaluate(
         "namespaces": namespaces,
         "_named_namespaces": namespaces,
         "judge": judge,
+        "_observing_judge": None,  # an assertion needs every kind
         "_copies": None,  # those of the run have the objects of an earlier time
     }
     cluster.snapshot.forget()

@@ -30,7 +30,13 @@ def label_findings(session: Session, name: str, findings: list[dict[str, Any]]) 
         cluster = session.fleet[name]
         if not failed:
             return
-        if any(cluster.snapshot.cached(*kind) is None for kind in _LISTED_BY_INVENTORY):
+
+        # A list that was refused has been requested, but is not cached.
+        were_requested = cluster.snapshot.listed_at.keys() >= set(_LISTED_BY_INVENTORY)
+        is_current = any(
+            cluster.snapshot.cached(*kind) is not None for kind in _LISTED_BY_INVENTORY
+        )
+        if not (were_requested and is_current):
             return
 
         by_object = cluster.snapshot.derived(__name__, partial(_read, cluster))
@@ -41,7 +47,11 @@ def label_findings(session: Session, name: str, findings: list[dict[str, Any]]) 
 
 
 def _read(cluster: Cluster) -> dict[str, Purpose]:
-    from pytest_k8sha.rules.workloads import inventory
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads import partial_inventory
     from pytest_k8sha.rules.workloads.purposes import purposes
 
-    return purposes(inventory.read(cluster)) | purposes(inventory.read(cluster, ["kube-system"]))
+    # No verdict depends on a purpose, so it does not matter which kinds are missing.
+    applications = partial_inventory.read(cluster, (), Judge())
+    system = partial_inventory.read(cluster, ["kube-system"], Judge())
+    return purposes(applications) | purposes(system)

@@ -184,7 +184,7 @@ def check_paused_rollouts(inventory: Inventory, judge: Judge) -> None:
 
 def paused_rollouts(inventory: Inventory) -> Iterator[Finding]:
     """No Deployment, and no workload of a registered kind, is paused between two versions."""
-    for workload in inventory.workloads:
+    for workload in inventory.replicated:
         custom = custom_kinds.of(workload)
         if custom:
             yield custom.check_paused(workload)

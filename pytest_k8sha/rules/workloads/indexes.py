@@ -14,6 +14,7 @@ from pytest_k8sha.core.kubernetes.autoscalers import scale_target
 from pytest_k8sha.core.kubernetes.label_index import LabelIndex, SelectorIndex
 from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, labels_of
 from pytest_k8sha.core.kubernetes.owners import workload_reference
+from pytest_k8sha.rules.workloads.unread_kinds import AUTOSCALER, WORKLOADS, UnreadKinds
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.workload import Workload
@@ -44,6 +45,13 @@ class Contents:
     replica_groups: list[Workload] = field(default_factory=list)
     """Workloads that stand for several of ``workloads`` in `scalable`: an operator runs one Deployment or StatefulSet
     for each replica, or for each zone."""
+    unread: UnreadKinds = field(default_factory=UnreadKinds, repr=False, compare=False)
+    """The kinds that are missing because the user may not list them. Only `partial_inventory` leaves any out."""
+
+    @property
+    def readable_workloads(self) -> list[Workload]:
+        """The same as ``workloads``, for a use that stays correct if a kind is unread."""
+        return self.workloads[:]
 
 
 class Indexes:
@@ -80,6 +88,7 @@ class Indexes:
     @cached_property
     def workloads(self) -> defaultdict[str, list[Workload]]:
         """The workloads by namespace."""
+        self._inventory.unread.need_as_context(*WORKLOADS)
         return defaultdict(
             list, grouped((workload.namespace, workload) for workload in self._inventory.workloads)
         )
@@ -89,19 +98,21 @@ class Indexes:
         """The workloads and the replica groups by ``Kind namespace/name``."""
         return {
             str(workload): workload
-            for workload in (*self._inventory.replica_groups, *self._inventory.workloads)
+            for workload in (*self._inventory.replica_groups, *self._inventory.readable_workloads)
         }
 
     @cached_property
     def by_ref_id(self) -> dict[int, Workload]:
         """The workloads and the replica groups by the id of their ``ref``, which distinguishes those of one object."""
-        workloads = (*self._inventory.replica_groups, *self._inventory.workloads)
+        workloads = (*self._inventory.replica_groups, *self._inventory.readable_workloads)
         return {id(workload.ref): workload for workload in workloads}
 
     @cached_property
     def template_users(self) -> dict[str, Workload]:
         """The workloads with a ``workloadRef``, by the name of its target."""
-        return {w.template_source: w for w in self._inventory.workloads if w.template_source}
+        return {
+            w.template_source: w for w in self._inventory.readable_workloads if w.template_source
+        }
 
     @cached_property
     def services(self) -> defaultdict[str, list[Object]]:
@@ -196,6 +207,12 @@ class Indexes:
     @cached_property
     def autoscalers(self) -> dict[tuple[str, str, str], Object]:
         """The first autoscaler of each target, by kind, namespace and name of the target."""
+        unread = self._inventory.unread
+        if AUTOSCALER in unread.refusals:
+            # The current replicas then stand for the minimum, which may be lower.
+            unread.need_as_context(AUTOSCALER)
+            return {}
+
         scalers: dict[tuple[str, str, str], Object] = {}
         for scaler in self._inventory.autoscalers:
             target = scale_target(scaler)

@@ -48,24 +48,36 @@ def read(cluster: Cluster, namespaces: Collection[str] = ()) -> Inventory:
 
 
 def _read(cluster: Cluster, chosen: frozenset[str]) -> Inventory:
+    inventory = list_objects(cluster, chosen, KINDS)
+    cluster.snapshot.list("v1", "Service")  # raises if it is refused: nearly every caller needs it
+
+    # Other workloads are found through these lists. The rules that need none of them can run all the same.
+    needed = (inventory.pods, inventory.replica_sets, inventory.budgets)
+    if any(isinstance(objects, _Forbidden) for objects in needed):
+        return inventory
+
+    return with_owners(cluster, chosen, inventory)
+
+
+def list_objects(cluster: Cluster, chosen: frozenset[str], kinds: Iterable[str]) -> Inventory:
+    """Returns an inventory whose only workloads are those of the given built-in kinds."""
     if chosen:
         _require_namespaces(cluster, chosen)
 
-    def is_selected(obj: Object) -> bool:
-        return is_judged(obj["metadata"]["namespace"], chosen)
-
     def listed(api_version: str, kind: str) -> list[Object]:
-        return _visible(cluster, api_version, kind, is_selected)
+        return _visible(cluster, api_version, kind, partial(_is_selected, chosen))
 
     workloads = []
-    for kind in KINDS:
+    for kind in kinds:
         workloads += [Workload(obj) for obj in listed("apps/v1", kind)]
 
-    # The Service of the API server has this label, and selects no pods.
-    services = [s for s in listed("v1", "Service") if labels_of(s).get("provider") != "kubernetes"]
-    inventory = Inventory(
+    def is_judged_service(service: Object) -> bool:
+        # The Service of the API server has this label, and selects no pods.
+        return _is_selected(chosen, service) and labels_of(service).get("provider") != "kubernetes"
+
+    return Inventory(
         workloads=workloads,
-        services=services,
+        services=_visible(cluster, "v1", "Service", is_judged_service),
         budgets=listed("policy/v1", "PodDisruptionBudget"),
         autoscalers=listed("autoscaling/v2", "HorizontalPodAutoscaler"),
         limits=listed("v1", "LimitRange"),
@@ -77,13 +89,16 @@ def _read(cluster: Cluster, chosen: frozenset[str]) -> Inventory:
         objects=cluster.snapshot.of_kind,
     )
 
-    # Other workloads are found through these lists. The rules that need none of them can run all the same.
-    needed = (inventory.pods, inventory.replica_sets, inventory.services, inventory.budgets)
-    if any(isinstance(objects, _Forbidden) for objects in needed):
-        return inventory
 
+def with_owners(cluster: Cluster, chosen: frozenset[str], inventory: Inventory) -> Inventory:
+    """Returns the inventory with a workload for each other owner of pods."""
     scale_of = partial(_scale, cluster, {})
+    is_selected = partial(_is_selected, chosen)
     return owners.complete(inventory, scale_of, is_selected, cluster.snapshot.compressed_of_kind)
+
+
+def _is_selected(chosen: frozenset[str], obj: Object) -> bool:
+    return is_judged(obj["metadata"]["namespace"], chosen)
 
 
 def _require_namespaces(cluster: Cluster, chosen: frozenset[str]) -> None:
@@ -171,7 +186,11 @@ def _visible(
 
 def readable_objects(inventory: Inventory, judge: Judge, group: str, kind: str) -> list[Object]:
     """Lists a kind in all namespaces. One that the user may not read is skipped, unless it is a core kind or a
-    workload."""
+    workload: without those, the check cannot pass."""
+    if group == "apps" and kind in inventory.unread.refusals:
+        inventory.unread.need_as_context(kind)
+        return []
+
     try:
         return inventory.objects(group, kind)
     except ApiError as error:

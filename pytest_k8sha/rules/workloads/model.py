@@ -36,6 +36,7 @@ from pytest_k8sha.rules.workloads.state import (
     is_monitoring_port,
     may_keep_data,
 )
+from pytest_k8sha.rules.workloads.unread_kinds import BUDGET, OPERATOR_WORKLOAD, REPLICATED
 from pytest_k8sha.rules.workloads.workload import Workload, role_of
 
 __all__ = [
@@ -88,10 +89,21 @@ class Inventory(Contents):
         """Finds the nodes that accept a pod. All rules share its results."""
         return NodeFilters(self.nodes, self.resting)
 
+    def workloads_of_kind(self, kind: str) -> list[Workload]:
+        """The workloads of one built-in kind."""
+        self.unread.need_as_subjects(kind, OPERATOR_WORKLOAD)
+        return [workload for workload in self.readable_workloads if workload.kind == kind]
+
+    @property
+    def replicated(self) -> list[Workload]:
+        """The workloads that have a replica count, even if it is 0."""
+        self.unread.need_as_subjects(*REPLICATED)
+        return [workload for workload in self.readable_workloads if workload.scalable]
+
     @cached_property
     def scalable(self) -> list[Workload]:
         """The workloads of any kind that have a replica count and should run; one that is scaled to 0 is left out."""
-        single = [w for w in self.workloads if self.indexes.replica_group(w) is None]
+        single = [w for w in self.replicated if self.indexes.replica_group(w) is None]
         return [w for w in (*single, *self.replica_groups) if w.scalable and self.wanted(w) > 0]
 
     @cached_property
@@ -234,6 +246,13 @@ class Inventory(Contents):
         """The PodDisruptionBudgets that select one of the workload's pods, or its template if it has no pods."""
         label_sets = [labels_of(pod) for pod in self.pods_of(workload)] or [workload.labels]
         return self.indexes.budget_selectors(workload.namespace).matching(*label_sets)
+
+    def readable_budgets_of(self, workload: Workload) -> list[Object]:
+        """Like `budgets_of`, but empty if budgets are unread. For a rule that a budget can only make stricter."""
+        if BUDGET in self.unread.refusals:
+            self.unread.need_as_context(BUDGET)
+            return []
+        return self.budgets_of(workload)
 
     def budgets_of_pod(self, pod: Object) -> list[Object]:
         """The PodDisruptionBudgets that select a pod."""

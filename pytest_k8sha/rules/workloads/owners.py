@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache
@@ -275,6 +276,13 @@ def _replica_groups(inventory: Inventory) -> Iterator[Workload]:
 
         names.add(str(group))
         yield group
+
+
+def without_siblings(workloads: list[Workload]) -> list[Workload]:
+    """Leaves out the workloads that may be replicas of each other."""
+    counts = Counter(filter(None, map(_identity, workloads)))
+    shared = {identity for identity, count in counts.items() if count > 1}
+    return [workload for workload in workloads if _identity(workload) not in shared]
 
 
 def _identity(workload: Workload) -> _Identity | None:

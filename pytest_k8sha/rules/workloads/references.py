@@ -303,10 +303,7 @@ def _stateful_services_in(manifests: Manifests) -> Iterator[Finding]:
     on_copy="configuration",
 )
 def check_headless_services(inventory: Inventory, judge: Judge) -> None:
-    require(
-        [workload for workload in inventory.workloads if workload.kind == "StatefulSet"],
-        "StatefulSet",
-    )
+    require(inventory.workloads_of_kind("StatefulSet"), "StatefulSet")
     judge.add(with_fixes(inventory, stateful_services(inventory), service_fixes.fix_headless))
 
 
@@ -316,8 +313,8 @@ def stateful_services(inventory: Inventory) -> Iterator[Finding]:
     services = {
         (s["metadata"].get("namespace", ""), s["metadata"]["name"]): s for s in inventory.services
     }
-    for workload in inventory.workloads:
-        if workload.kind != "StatefulSet" or workload.derived:
+    for workload in inventory.workloads_of_kind("StatefulSet"):
+        if workload.derived:
             continue
 
         name = workload.spec.get("serviceName") or ""

@@ -56,8 +56,8 @@ def health(inventory: Inventory, claims: Iterable[Mapping[str, Any]]) -> Iterato
         key = (claim["metadata"].get("namespace", ""), claim["metadata"]["name"])
         phases[key] = (claim.get("status") or {}).get("phase", "")
 
-    for workload in inventory.workloads:
-        if workload.kind != "StatefulSet" or workload.derived:
+    for workload in inventory.workloads_of_kind("StatefulSet"):
+        if workload.derived:
             continue
         if not workload.replicas:
             yield Finding.skipped(workload, "it is scaled to 0", code="scaled-to-zero")

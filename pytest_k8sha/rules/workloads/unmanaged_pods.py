@@ -27,7 +27,8 @@ def runs_to_completion(pod: Object) -> bool:
 
 def by_owner(inventory: Inventory) -> dict[ObjectRef, list[Object]]:
     """The running and pending pods of no workload, by their owner; a pod without one stands for itself."""
-    managed = {id(pod) for workload in inventory.workloads for pod in inventory.pods_of(workload)}
+    workloads = inventory.readable_workloads
+    managed = {id(pod) for workload in workloads for pod in inventory.pods_of(workload)}
     replica_sets = {obj["metadata"].get("uid"): obj for obj in inventory.replica_sets}
     pods_by_owner: dict[ObjectRef, list[Object]] = {}
     # Pods may refer to one owner by several API versions. The first one stands for all.
@@ -51,6 +52,8 @@ def by_owner(inventory: Inventory) -> dict[ObjectRef, list[Object]]:
 def unjudged(inventory: Inventory) -> Iterator[Finding]:
     """Skips the pods of no workload, and gives the reason."""
     for owner, pods in by_owner(inventory).items():
+        if owner.kind in inventory.unread.refusals:
+            continue  # the result names the kind, if the check is about it
         if all(map(runs_to_completion, pods)):
             yield Finding.not_applicable(
                 owner, "its pods run to completion, so it is not a service"
@@ -68,8 +71,8 @@ def unjudged(inventory: Inventory) -> Iterator[Finding]:
 def left_out(inventory: Inventory) -> Iterator[Finding]:
     """Skips what `Inventory.scalable` omits, except DaemonSets: the pods of no workload, and workloads at 0."""
     yield from unjudged(inventory)
-    for workload in inventory.workloads:
-        if workload.scalable and not inventory.wanted(workload):
+    for workload in inventory.replicated:
+        if not inventory.wanted(workload):
             scaler = inventory.indexes.autoscaler_of(workload)
             hint = " although it has an autoscaler (see AVL-HPA-001)" if scaler else ""
             reason = scale_to_zero.intended(inventory.indexes, workload)

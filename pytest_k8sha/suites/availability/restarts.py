@@ -45,6 +45,7 @@ from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod, predict
 from pytest_k8sha.rules.workloads.restarts.placement import Placement
 from pytest_k8sha.rules.workloads.restarts.registries import Registries, read_credentials
 from pytest_k8sha.rules.workloads.results import require
+from pytest_k8sha.rules.workloads.unread_kinds import AUTOSCALER, WORKLOADS
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -61,8 +62,11 @@ class Restarts:
         self.cluster = cluster
         self.inventory = inventory
         self.lookup = Lookup(partial(list_kind, cluster))
+
+        # The predictions are shared, so they would tell only the first check what is missing.
+        inventory.unread.need_as_subjects(*WORKLOADS, AUTOSCALER)
         predictions = cluster.snapshot.derived(
-            (NextPod, frozenset(namespaces)),
+            (NextPod, frozenset(namespaces), tuple(inventory.unread.refusals)),
             lambda: [
                 *predict(inventory, partial(is_judged, chosen=namespaces)),
                 *unmanaged_pods.unjudged(inventory),

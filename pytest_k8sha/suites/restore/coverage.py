@@ -25,6 +25,7 @@ from pytest_k8sha.disaster_recovery.backup.coverage.survey import survey
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import OUTSIDE, Coverage, State, Survives
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.permissions import WORKLOADS, of_group
+from pytest_k8sha.rules.workloads import partial_inventory, unread_kinds
 from pytest_k8sha.suites.restore.controls import BACKUP
 from pytest_k8sha.suites.restore.data_objectives import rpos_of
 
@@ -200,8 +201,9 @@ def check_coverage(
     to a database.
     """
     objects = ClusterObjects(cluster)
-    claims = cluster_claims.read(objects, namespaces)
-    claims += cluster_claims.databases_without_claims(objects, claims, namespaces)
+    inventory = partial_inventory.read(cluster, namespaces, judge)
+    claims = cluster_claims.read(objects, namespaces, inventory)
+    claims += cluster_claims.databases_without_claims(objects, claims, namespaces, inventory)
     if not claims:
         raise NotEvaluated("there is no PersistentVolumeClaim")
 
@@ -217,7 +219,17 @@ def check_coverage(
     findings = list(_findings(cluster.name, claims, judged))
     if not findings:
         raise NotEvaluated("no workload has a bound PersistentVolumeClaim")
-    judge.add(findings)
+
+    for finding in findings:
+        # A namespace stands for its claims without a workload, and that workload may be unread.
+        lacks_workload = finding.object and finding.object.kind == "Namespace"
+        judge.add(
+            [
+                inventory.unread.doubt(finding, *unread_kinds.WORKLOADS)
+                if lacks_workload
+                else finding
+            ]
+        )
 
 
 def _unless_maybe_inside(objects: ClusterObjects, answer: Coverage) -> Coverage:

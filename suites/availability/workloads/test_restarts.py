@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 import pytest
@@ -21,10 +20,10 @@ if TYPE_CHECKING:
 def restarts(
     cluster: Cluster,
     namespaces: list[str],
-    _inventory_reader: Callable[[Cluster, list[str]], Inventory],
+    _readable_inventory: Inventory,
 ) -> checks.Restarts:
     """Does not use the fixture ``inventory``, which skips a namespace that has only CronJobs."""
-    return checks.Restarts(cluster, _inventory_reader(cluster, namespaces), namespaces)
+    return checks.Restarts(cluster, _readable_inventory, namespaces)
 
 
 @pytest.fixture

@@ -101,7 +101,9 @@ def claim_volumes(pod_spec: Object) -> dict[str, str]:
     return volumes
 
 
-def read(objects: ClusterObjects, namespaces: Collection[str] = ()) -> list[Claim]:
+def read(
+    objects: ClusterObjects, namespaces: Collection[str] = (), inventory: Inventory | None = None
+) -> list[Claim]:
     """Returns the claims of the given namespaces, or of all but the system's, that are meant to last."""
     claims = {}
     for obj in objects.list("", "PersistentVolumeClaim"):
@@ -114,7 +116,7 @@ def read(objects: ClusterObjects, namespaces: Collection[str] = ()) -> list[Clai
     if not claims:
         return []
 
-    inventory = inventories.read(objects.cluster, namespaces)
+    inventory = inventory or inventories.read(objects.cluster, namespaces)
     volumes = {name_of(volume): volume for volume in objects.list("", "PersistentVolume")}
     pods = grouped(_mounts(inventory))
     for key, claim in claims.items():
@@ -128,10 +130,13 @@ def read(objects: ClusterObjects, namespaces: Collection[str] = ()) -> list[Clai
 
 
 def databases_without_claims(
-    objects: ClusterObjects, claims: Collection[Claim], namespaces: Collection[str] = ()
+    objects: ClusterObjects,
+    claims: Collection[Claim],
+    namespaces: Collection[str] = (),
+    inventory: Inventory | None = None,
 ) -> list[Claim]:
     """Returns a stand-in for each database that has none of ``claims``, such as one with a hostPath volume."""
-    inventory = inventories.read(objects.cluster, namespaces)
+    inventory = inventory or inventories.read(objects.cluster, namespaces)
     with_claims = {claim.workload.ref for claim in claims if claim.workload}
 
     databases = []

@@ -30,6 +30,7 @@ from pytest_k8sha.rules.workloads.fixes.replicas import fix_budget
 from pytest_k8sha.rules.workloads.model import PLACEHOLDER, Inventory, Workload, require, subject
 from pytest_k8sha.rules.workloads.pod_specs.job_templates import job_templates
 from pytest_k8sha.rules.workloads.scaling import scale_to_zero, shared_claims
+from pytest_k8sha.rules.workloads.unread_kinds import WORKLOADS
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.model import ObjectRef
@@ -230,7 +231,10 @@ def satisfiable(inventory: Inventory) -> Iterator[Finding]:
         jobs = jobs_in(budget["metadata"].get("namespace", ""))
         job = next(jobs.select(value_at(budget, "spec.selector")), None)
         of_daemon_set = _judge_daemon_set(inventory, budget, owners)
-        yield of_daemon_set or _judge_budget(inventory, budget, owners, job)
+        finding = of_daemon_set or _judge_budget(inventory, budget, owners, job)
+
+        has_only_known_pods = inventory.selected_by(budget) and not owners
+        yield finding if has_only_known_pods else inventory.unread.doubt(finding, *WORKLOADS)
 
 
 def _judge_daemon_set(

@@ -103,16 +103,19 @@ def rollout(inventory: Inventory) -> Iterator[Finding]:
     """An update leaves enough replicas: its strategy is not Recreate, and maxUnavailable stays within the budget, which
     a rolling update ignores. With no unavailable replica, an additional pod must be able to start."""
     room = _RoomForUpdates(inventory)
-    budgets = {subject(budget): budget for budget in inventory.budgets}
     topology = Topology(inventory)
+
+    @cache
+    def budgets() -> dict[str, Object]:
+        return {subject(budget): budget for budget in inventory.budgets}
 
     @cache  # one budget may select very many workloads
     def allowed(name: str) -> int:
-        selected, stay = counts(inventory, budgets[name])
+        selected, stay = counts(inventory, budgets()[name])
         return selected - stay
 
-    for workload in inventory.workloads:
-        if not (workload.scalable and inventory.wanted(workload)):
+    for workload in inventory.replicated:
+        if not inventory.wanted(workload):
             continue
 
         result = _judge_strategy(topology, workload, allowed)
@@ -284,7 +287,7 @@ def _judge_rolling_update(
     # The budget's other workloads are assumed to have all their replicas.
     budgets = [
         b
-        for b in inventory.budgets_of(workload)
+        for b in inventory.readable_budgets_of(workload)
         if selected_replicas(inventory, b, workload) == replicas
     ]
     stay = max([1, *(replicas - allowed(subject(budget)) for budget in budgets)])

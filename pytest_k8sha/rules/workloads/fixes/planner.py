@@ -110,6 +110,11 @@ def with_fixes(
     build: Callable[[Planner, Finding], Fix | None],
 ) -> Iterator[Finding]:
     """Yields the results, each failed one with the fix that ``build`` returns for it."""
+    # A patch could conflict with a workload, a budget or an autoscaler that was not read.
+    if inventory.unread.refusals:
+        yield from results
+        return
+
     planner = Planner(inventory)
     for result in results:
         try:

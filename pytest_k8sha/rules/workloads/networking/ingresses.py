@@ -15,7 +15,7 @@ from pytest_k8sha.core.kubernetes.objects import annotations_of
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.workloads import inventory
+from pytest_k8sha.rules.workloads import partial_inventory
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.networking import route_apis
 from pytest_k8sha.rules.workloads.results import require
@@ -170,7 +170,8 @@ def check_retries(cluster: Cluster, namespaces: list[str], judge: Judge) -> None
             cluster, namespaces, "retries are checked for Ingresses only, not for routes"
         )
     )
-    judge.add(retries(inventory.read(cluster, namespaces).ingresses, read(cluster)))
+    ingresses = partial_inventory.read(cluster, namespaces, judge).ingresses
+    judge.add(retries(ingresses, read(cluster)))
 
 
 def retries(ingresses: Iterable[Object], controllers: Controllers) -> Iterator[Finding]:

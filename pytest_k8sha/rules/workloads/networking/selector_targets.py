@@ -32,6 +32,7 @@ from pytest_k8sha.rules.workloads.pod_placement import affinity_targets
 from pytest_k8sha.rules.workloads.pod_specs.job_templates import can_list_jobs, job_templates
 from pytest_k8sha.rules.workloads.results import code_of
 from pytest_k8sha.rules.workloads.state import is_metrics_port
+from pytest_k8sha.rules.workloads.unread_kinds import WORKLOADS
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -52,6 +53,7 @@ class _Targets:
     def __init__(self, inventory: Inventory, namespace: str) -> None:
         self._inventory = inventory
         self._namespace = namespace
+        self.unread = inventory.unread
         self.workloads = inventory.indexes.template_labels(namespace)
         templates = [(labels, workload.pod) for labels, workload in self.workloads.items]
         pods = [
@@ -365,7 +367,8 @@ def _judge_no_match(obj: Object, selector: Object | None, targets: _Targets) -> 
 
     written = (obj.get("spec") or {}).get("selector")
     field = "spec.selector.matchLabels" if "matchLabels" in (written or {}) else "spec.selector"
-    return _report_no_match(obj, text(written), targets.nearest(labels), field, labels)
+    failure = _report_no_match(obj, text(written), targets.nearest(labels), field, labels)
+    return targets.unread.doubt(failure, *WORKLOADS)
 
 
 def _report_no_match(

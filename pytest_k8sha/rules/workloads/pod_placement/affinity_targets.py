@@ -9,6 +9,7 @@ from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.selectors import text
 from pytest_k8sha.rules.workloads import remedies
+from pytest_k8sha.rules.workloads.unread_kinds import WORKLOADS
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.model import Inventory
@@ -37,7 +38,7 @@ def unmatched_affinities(inventory: Inventory) -> Iterator[Finding]:
                 continue
 
             remedy = "correct the labelSelector of the pod affinity; for pods of another namespace, add namespaces"
-            yield Finding.failed(
+            failure = Finding.failed(
                 workload,
                 f"its required pod affinity {text(selector)} matches no pod of the namespace, so new pods stay Pending",
                 rule="a required pod affinity matches at least one pod",
@@ -45,4 +46,5 @@ def unmatched_affinities(inventory: Inventory) -> Iterator[Finding]:
                 field=f"spec.template.spec.{_TERMS}[{index}]",
                 code=CODE,
             )
+            yield inventory.unread.doubt(failure, *WORKLOADS)
             break

@@ -498,7 +498,7 @@ def _required_replicas(
 ) -> tuple[int, str]:
     """The number of replicas that a service requires, and its source. ``maxUnavailable`` limits drains and does not
     count here. Pods of the budget's other workloads outside the ``lost`` domain count too."""
-    for budget in inventory.budgets_of(workload):
+    for budget in inventory.readable_budgets_of(workload):
         if (budget.get("spec") or {}).get("minAvailable") is None:
             continue
         if (id(budget), key) not in totals:

@@ -23,6 +23,7 @@ from pytest_k8sha.rules.workloads.model import SINGLE_WORKER, Inventory, Workloa
 from pytest_k8sha.rules.workloads.pod_specs.container_fields import is_placeholder
 from pytest_k8sha.rules.workloads.results import code_of, require
 from pytest_k8sha.rules.workloads.scaling import scale_to_zero, shared_claims
+from pytest_k8sha.rules.workloads.unread_kinds import OPERATOR_WORKLOAD
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -84,7 +85,19 @@ def autoscalers(inventory: Inventory, *, real: bool) -> Iterator[Finding]:
         (_target(scaler), scaler["metadata"]["name"]) for scaler in inventory.autoscalers
     )
     for scaler in inventory.autoscalers:
-        yield _judge_autoscaler(inventory, scaler, by_target[_target(scaler)], real=real)
+        unread = _unread_target(inventory, scaler)
+        yield unread or _judge_autoscaler(inventory, scaler, by_target[_target(scaler)], real=real)
+
+
+def _unread_target(inventory: Inventory, scaler: Object) -> Finding | None:
+    """Returns the result for an autoscaler whose target may be among the workloads that were not read."""
+    target = scale_target(scaler)
+    kinds = inventory.unread.refusals.keys() & {target.kind, OPERATOR_WORKLOAD}
+    if not kinds or _workload(inventory, scaler):
+        return None
+
+    inventory.unread.need_as_subjects(*sorted(kinds))
+    return Finding.inconclusive(scaler, f"its target {target} was not read")
 
 
 def _judge_autoscaler(

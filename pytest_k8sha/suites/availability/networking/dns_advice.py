@@ -65,7 +65,9 @@ class DnsAdvice:
             )
 
         if self.pods and self._may_patch(workload):
-            return Advice(remedy=remedy, fix=replicas.scale_up(Planner(self._system), workload))
+            # The finding stands without the budgets and autoscalers that its patch needs.
+            with ApiError.suppress(403):
+                return Advice(remedy=remedy, fix=replicas.scale_up(Planner(self._system), workload))
         return Advice(remedy=remedy)
 
     def spread(self, domain: str) -> Advice:
@@ -82,7 +84,8 @@ class DnsAdvice:
             key = HOSTNAME if domain == "node" else ZONE
             remedy = f"give {workload.ref} a required topology spread constraint on {key}"
             if self._may_patch(workload):
-                fix = spreading.over(Planner(self._system), workload, domain)
+                with ApiError.suppress(403):
+                    fix = spreading.over(Planner(self._system), workload, domain)
 
         # A rehearsal reports the same pods under their workload.
         nodes = {pod["spec"]["nodeName"] for pod in self.pods}
@@ -97,9 +100,9 @@ class DnsAdvice:
         try:
             namespaces = self.cluster.snapshot.current("v1", "Namespace")
             everything = inventory.read(self.cluster, list(map(name_of, namespaces)))
+            return shared_nodes.causes(Topology(everything)).get(str(workload))
         except ApiError:
             return None
-        return shared_nodes.causes(Topology(everything)).get(str(workload))
 
     @cached_property
     def _system(self) -> Inventory:

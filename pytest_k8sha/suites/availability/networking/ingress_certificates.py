@@ -29,7 +29,7 @@ from pytest_k8sha.faults.probes.clients.tls_handshake import Certificate
 from pytest_k8sha.faults.probes.cluster_health import control_plane
 from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.workloads import inventory
+from pytest_k8sha.rules.workloads import partial_inventory
 from pytest_k8sha.rules.workloads.model import subject
 from pytest_k8sha.rules.workloads.networking.ingresses import (
     INGRESS_CONTROLLERS,
@@ -221,7 +221,7 @@ def check_hosts(
     This also applies if the Secret was copied from another namespace or belongs to the controller.
     A Certificate that has not been *Ready* for an hour fails.
     """
-    selected = inventory.read(cluster, namespaces).ingresses
+    selected = partial_inventory.read(cluster, namespaces, judge).ingresses
     gateways = (entry for find in TLS_HOST_FINDERS for entry in find(cluster, namespaces))
     judge.add(judge_hosts(cluster, selected, goals["certificate"], gateways))
 

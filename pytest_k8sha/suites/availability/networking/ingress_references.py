@@ -12,7 +12,7 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.lint.manifest_rules import route_rules
-from pytest_k8sha.rules.workloads import conflicts, inventory
+from pytest_k8sha.rules.workloads import conflicts, partial_inventory
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.networking import route_apis, unresolved_addresses
 
@@ -81,15 +81,17 @@ def check_backends(cluster: Cluster, namespaces: list[str], judge: Judge) -> Non
     On manifests, a missing Service, Gateway or ReferenceGrant is reported only if the manifests
     appear to contain the objects of that namespace. Otherwise the result is unknown.
     """
-    judge.add(results(cluster, namespaces))
+    judge.add(results(cluster, namespaces, judge))
 
 
-def results(cluster: Cluster, namespaces: Collection[str]) -> Iterator[Finding]:
+def results(
+    cluster: Cluster, namespaces: Collection[str], judge: Judge | None = None
+) -> Iterator[Finding]:
     """Yields the findings for the references of all routes and Ingresses.
 
     Raises `NotEvaluated` if there is no Ingress, route, Gateway or unresolved address.
     """
-    workloads = inventory.read(cluster, namespaces)
+    workloads = partial_inventory.read(cluster, namespaces, judge)
     of_routes = list(route_apis.references(cluster, namespaces))
     yield from of_routes
 
