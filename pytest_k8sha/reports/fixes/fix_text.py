@@ -197,6 +197,12 @@ def unresolved(problem: Problem) -> list[Offender]:
     if not problem.fix:
         return []
 
+    if problem.parts:
+        remaining: list[Offender] = []
+        for part in problem.to_fix:
+            remaining += unresolved(part) if part.fix else part.findings
+        return remaining
+
     without_fix = [finding for finding in problem.findings if not (finding.fix or finding.accepted)]
     cause = cause_table().causes.get(problem.cause)
     if cause and cause.parts:

@@ -185,7 +185,7 @@ def _problem(problem: Problem, target: Target) -> dict[str, Any]:
         "call": problem.call,
         "replay": problem.replay,
         "no_fix_reason": problem.no_fix_reason,
-        "parts": [_part(part) for part in problem.parts],
+        "parts": [_part(part, target) for part in problem.parts],
     }
     return {
         "id": problem.id,
@@ -212,11 +212,9 @@ def _problem(problem: Problem, target: Target) -> dict[str, Any]:
     }
 
 
-def _part(part: Problem) -> dict[str, Any]:
+def _part(part: Problem, target: Target) -> dict[str, Any]:
     """Returns a part of a combined problem. It refers to the findings of that problem by their ids."""
-    keys = ("id", "cause", "title", "object", "namespace", "team", "accepted")
-    fields = {key: getattr(part, key) for key in keys}
-    return fields | {"findings": [finding.id for finding in part.findings]}
+    return _problem(part, target) | {"findings": [finding.id for finding in part.findings]}
 
 
 def _finding(finding: Offender) -> dict[str, Any]:

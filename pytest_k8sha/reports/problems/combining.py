@@ -138,11 +138,11 @@ def _by_change(problems: Sequence[Problem]) -> Iterator[Problem]:
 
 def _place_of_change(problem: Problem) -> ObjectRef | None:
     """Returns where the remedy of a problem can be applied to many objects at once. None if it needs a decision for
-    this object, as a database or a variant of the cause does."""
+    this object, as the replication of a database or a variant of the cause does."""
     cause = cause_named(problem.cause)
     if not cause or not cause.same_change or problem.parts or problem.variant or problem.accepted:
         return None
-    if problem.purpose not in {None, Purpose.ENTRY_POINT} or not problem.namespace:
+    if problem.purpose in {Purpose.DNS, Purpose.DATABASE} or not problem.namespace:
         return None
 
     if cause.object == "namespace":

@@ -9,7 +9,7 @@ from pytest_k8sha.core.fix import Change, Fix
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.plugin.rehearsals.patch_rehearsal import ROUNDS, Recheck, select
 from pytest_k8sha.reports.fixes import fix_plan
-from pytest_k8sha.reports.problems import problems
+from pytest_k8sha.reports.problems import object_problems
 from pytest_k8sha.whatif.change.effects import harmful
 from tests.unit.reports.test_problems import failed, finding, model_of
 
@@ -53,8 +53,10 @@ def rehearse(results, copy=lambda _: None, recheck=Recheck):
         rounds.append(copy(trials))
         return recheck(checks)
 
-    model.patches = {("run", key): result for key, result in select(problems(model), run).items()}
-    return problems(model), len(rounds)
+    model.patches = {
+        ("run", key): result for key, result in select(object_problems(model), run).items()
+    }
+    return object_problems(model), len(rounds)
 
 
 def test_patches_that_work_need_one_copy():
@@ -112,7 +114,7 @@ def test_no_patch_passes_while_something_still_gets_worse_in_the_last_round():
 
 
 def test_a_patch_after_which_its_check_still_fails_is_withheld():
-    (problem,) = problems(model_of(single("a")))
+    (problem,) = object_problems(model_of(single("a")))
     (shown,), _ = rehearse(
         [single("a")], recheck=lambda checks: Recheck(checks, {problem.findings[0].id})
     )
@@ -169,6 +171,8 @@ def test_the_rehearsal_of_an_earlier_run_does_not_vouch_for_a_newer_patch():
     model = model_of(single("a"))
     model.patches = {
         ("earlier", key): result
-        for key, result in select(problems(model), lambda _, c: Recheck(c)).items()
+        for key, result in select(object_problems(model), lambda _, c: Recheck(c)).items()
     }
-    assert [problem.rehearsal.verdict for problem in problems(model)] == [Verdict.NOT_EVALUATED]
+    assert [problem.rehearsal.verdict for problem in object_problems(model)] == [
+        Verdict.NOT_EVALUATED
+    ]

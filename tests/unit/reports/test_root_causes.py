@@ -8,7 +8,7 @@ import pytest
 
 from pytest_k8sha.core.finding import RootCause
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.reports.fixes import fix_plan
+from pytest_k8sha.reports.fixes import fix_plan, fix_text
 from pytest_k8sha.reports.problems import first_entries, object_problems, problems, todo_list
 from tests.unit.cli.test_problem_commands import scale
 from tests.unit.reports.test_problems import failed, finding
@@ -146,6 +146,18 @@ def test_the_same_change_in_one_namespace_is_one_problem_that_keeps_each_patch()
 
     assert {problem.object for problem in found} == {"Namespace shop", DATABASE, WEB}
     assert [step.changes[0].name for step in fix_plan.plan(found, model).steps] == list("abcd")
+
+
+def test_the_patch_of_a_combined_problem_is_partial_if_a_part_has_none():
+    patched = [
+        of(f"Deployment shop/{name}", "single-replica", fix=scale("shop", name).as_dict())
+        for name in "abc"
+    ]
+
+    (problem,) = problems(model_of(single(*patched, of(WEB, "single-replica"))))
+
+    assert len(problem.fix.changes) == 3
+    assert [item.subject for item in fix_text.unresolved(problem)] == [WEB]
 
 
 def test_the_loss_of_the_quorum_leads_the_workloads_that_it_stops():
