@@ -1,4 +1,4 @@
-"""A question, its reply, the fact that decides it, and how that fact is known."""
+"""A question, its answer, the fact that decides it, and how that fact is known."""
 
 from __future__ import annotations
 

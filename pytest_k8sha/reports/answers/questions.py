@@ -20,6 +20,7 @@ from pytest_k8sha.reports.answers.observations import RunObservations, undecided
 from pytest_k8sha.reports.labels import listed, plural
 from pytest_k8sha.reports.overview import releases
 from pytest_k8sha.reports.problems import Consequence, Problem
+from pytest_k8sha.reports.problems.cause_table import FAILED_DRILL, FAILED_TEST
 from pytest_k8sha.reports.recovery.table import recovery_table
 from pytest_k8sha.reports.whatif.answer import is_whole_run
 
@@ -57,6 +58,10 @@ def run_answers(
     clusters = _by_cluster(model, ranked)
     gap = next(_gaps(model), "")
 
+    # A drill or a user's own test does not say which question it is about.
+    own_causes = {FAILED_DRILL.name, FAILED_TEST.name}
+    failed_tests = [problem.object for problem in ranked if problem.cause in own_causes]
+
     answers = {}
     for question in questions:
         if question is RunQuestion.TAKEOVER:
@@ -68,6 +73,8 @@ def run_answers(
         # A failure stands, whatever else the run has missed.
         if gap and answer.short is not ShortAnswer.NO:
             answer = not_known(gap)
+        if failed_tests and answer.short is ShortAnswer.YES:
+            answer = not_known(f"its checks passed, but {listed(failed_tests, 2)} failed")
         if model.selection and answer.short is ShortAnswer.YES:
             answer = replace(answer, fact=f"for {model.selection}, {answer.fact}")
         answers[question] = answer

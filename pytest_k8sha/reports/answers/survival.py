@@ -87,7 +87,7 @@ def _workload_failures(observed: RunObservations) -> Iterator[RunAnswer]:
             yield observed.from_finding(ShortAnswer.NO, finding)
 
     for problem in observed.problems_of(*_PLACEMENT):
-        # A single replica that is replaced on another node survives, unless its data or other workloads do not.
+        # A single replica is replaced in minutes. That is too long for the DNS, an entry point or a database.
         is_critical = problem.cause == "single-replica" and bool(problem.purpose)
         if is_critical or problem.consequence is Consequence.LOSS:
             yield observed.from_problem(ShortAnswer.NO, problem)

@@ -162,6 +162,12 @@ def test_an_exception_does_not_turn_no_into_yes(run_with, check, code):
     assert answer.is_accepted
 
 
+def test_a_failed_test_of_the_user_prevents_every_yes(run_with):
+    answers = answers_of(run_with(result("failed", "", nodeid="test_shop.py::test_failover")))
+
+    assert {answer.short for answer in answers.values()} == {NOT_KNOWN}
+
+
 def test_the_quorum_of_etcd_comes_before_a_deployment_of_any_cluster(run_with):
     quorum = finding("control-plane", namespace="", subject="control plane", seen="1 of 3 remain")
     model = run_with(
