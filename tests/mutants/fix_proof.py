@@ -16,7 +16,7 @@ from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES, Settings
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports.fixes.fix_text import command
-from pytest_k8sha.reports.problems import Problem, problems
+from pytest_k8sha.reports.problems import Problem, object_problems
 from pytest_k8sha.rules.mutants import Mutant
 
 Json = dict[str, Any]
@@ -103,7 +103,7 @@ def _is_rolled_out(workload: Json) -> bool:
 
 def problems_in(out: Path) -> list[Problem]:
     """The problems and suggestions of the run that wrote the folder ``out``."""
-    return list(problems(reports.load([out / "record.jsonl"])))
+    return list(object_problems(reports.load([out / "record.jsonl"])))
 
 
 def assert_no_new_problem(before: Iterable[Problem], after: Iterable[Problem]) -> None:

@@ -243,10 +243,16 @@ def _fill(
     texts = _Texts()
     records: list[list[object]] = []
     checks = {}
+    objects = {}
     for _, number, row in rows:
         if texts.size > INDEX_BUDGET:
             break
         records.append(_index_record(number, row, texts))
+        if row.problem.parts:
+            objects[row.problem.id] = [
+                texts.add(part.team, part.namespace, part.id, part.object)
+                for part in row.problem.parts
+            ]
         for check in row.problem.checks:
             checks[check] = anchors[check]
 
@@ -265,6 +271,7 @@ def _fill(
     document = {
         "texts": list(texts.positions),
         "problems": records,
+        "objects": objects,
         "checks": list(checks.items()),
         "consequences": {kind.value: [kind.name.lower(), kind.label] for kind in Consequence},
         "rows": ROWS,

@@ -38,6 +38,10 @@
         id, title, label, team, namespace, cluster, cause, urgency, rank, patch, names, parts,
         entry: entries[position], consequence: data.consequences[urgency][0], severity: SEVERITIES[rank],
       };
+      // A problem that combines those of several objects is found by each object, and by its team and namespace.
+      const objects = data.objects[id] ?? [];
+      problem.names = names.concat(objects.flat());
+      problem.owners = [problem, ...objects.map(([team, namespace]) => ({ team: texts[team], namespace: texts[namespace] }))];
       problem.entry.problems.push(problem);
       return problem;
     });
@@ -118,7 +122,7 @@
       const select = $(`select[name=${name}]`);
       const values = name === "severity" ? [...SEVERITIES].reverse()
         : name === "consequence" ? Object.values(data.consequences).map(([value]) => value)
-        : [...new Set(problems.map((problem) => problem[name]))].sort(compare);
+        : [...new Set(problems.flatMap((problem) => problem.owners.map((owner) => owner[name] ?? problem[name])))].sort(compare);
       const labels = new Map(name === "consequence" ? Object.values(data.consequences) : [["", `no ${name}`]]);
       for (const value of values) select.add(new Option(labels.get(value) ?? value, value));
       select.addEventListener("change", () => change({ [name]: select.selectedIndex ? select.value : null }));
@@ -147,7 +151,7 @@
       });
       const chosen = CHOICES.filter((name) => state.has(name)).map((name) => [name, state.get(name)]);
       const needsPatch = state.has("patch");
-      const matches = (problem) => chosen.every(([name, value]) => problem[name] === value)
+      const matches = (problem) => problem.owners.some((owner) => chosen.every(([name, value]) => (owner[name] ?? problem[name]) === value))
         && (!needsPatch || problem.patch)
         && hits.every((hit) => problem.names.some((index) => hit[index]) || problem.parts.some((part) => hit[part[2]]));
       for (const entry of entries) {

@@ -33,11 +33,11 @@ EXPECTED: dict[str, tuple[int, list[str]]] = {
     "startup": (
         16,
         [
+            "Service prod/admin selects no pods",
             (
                 "prod/postgres has a single replica: there is no persistent volume, so any data is lost when one node "
                 "is drained or lost"
             ),
-            "Service prod/admin selects no pods",
             "Namespace prod lacks a default-deny NetworkPolicy",
             "Namespace prod has no label that enforces Pod Security",
             "prod/backend blocks every node drain",

@@ -25,7 +25,7 @@ from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports import load
-from pytest_k8sha.reports.problems import Problem, TodoItem, problems, todo_list
+from pytest_k8sha.reports.problems import Problem, TodoItem, object_problems, todo_list
 from pytest_k8sha.systems.prometheus.client import Client
 from tests.beside import served
 from tests.conftest import kept
@@ -132,7 +132,8 @@ def check(home: Home, names: Sequence[str], *options: str) -> dict[str, list[Tod
         done = home.run("check", source, "--no-rehearse-patches", *options, KUBECONFIG=kubeconfig)
 
     assert done.code == 1, done.stdout + done.stderr
-    found = problems(load([home.work / "k8sha-out" / "record.jsonl"]))
+    # The set-ups share one cluster, so a combined problem could have objects of several.
+    found = object_problems(load([home.work / "k8sha-out" / "record.jsonl"]))
     return {name: ten_entries(name, names, found) for name in names}
 
 

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import json
 import shlex
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
 import yaml
 
-from pytest_k8sha import reports
+from pytest_k8sha import RootCause, reports
 from pytest_k8sha.reports import html
 from pytest_k8sha.reports.formats import pdf
 from pytest_k8sha.reports.ownership import teams
@@ -201,7 +202,8 @@ def test_search_and_links_reach_each_of_10000_problems(visit: Visitor, tmp_path:
     assert report.stat().st_size < 10_000_000
     page = visit(report)
     page.fill("#q", "app-0")
-    assert page.inner_text("#shown") == "7,500 of 7,500 problems, 2,500 suggestions"
+    # The 2,500 single replicas are one problem for each of 150 namespaces on two clusters.
+    assert page.inner_text("#shown") == "5,300 of 5,300 problems, 2,500 suggestions"
     page.click(".entry > summary")
     page.click(".show-more")
     assert page.locator(".problem:visible").count() == 225
@@ -210,6 +212,22 @@ def test_search_and_links_reach_each_of_10000_problems(visit: Visitor, tmp_path:
     assert "patch deployment.v1.apps app-09999" in visit(report, f"#problem-{last}").inner_text(
         f"#problem-{last}"
     )
+
+
+def test_the_filter_of_a_team_shows_the_root_cause_that_affects_it(
+    visit: Visitor, tmp_path: Path
+) -> None:
+    model = reports.load([problem_sample.write(tmp_path / "record.jsonl")])
+    cause = RootCause("too-few-nodes", "1 more node would be enough", "Add a node.")
+    result = next(result for result in model.results if result.check == "AVL-WRK-001")
+    result.findings = tuple(replace(finding, caused_by=cause) for finding in result.findings)
+    (combined,) = (problem for problem in problems(model) if problem.parts)
+    page = visit(html.write(html.render(model), tmp_path))
+
+    page.select_option("select[name=team]", "data")
+
+    assert combined.team != "data"
+    assert combined.id in listed(page)
 
 
 def test_hostile_text_stays_text(

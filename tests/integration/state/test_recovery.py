@@ -10,7 +10,7 @@ from pytest_k8sha import reports
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.reports.problems.grouping import problems
+from pytest_k8sha.reports.problems.grouping import object_problems
 from pytest_k8sha.rules import mutants
 from tests import detection
 from tests.integration.setups.conftest import lab  # noqa: F401
@@ -135,7 +135,7 @@ def test_each_future_pod_is_judged_alone_on_the_unchanged_cluster(model):
 
 @pytest.mark.parametrize("name", ["dump", "nowhere", "report", "no-account"])
 def test_a_cron_job_that_two_checks_report_is_one_problem(model, name):
-    (problem,) = (problem for problem in problems(model) if problem.ref.name == name)
+    (problem,) = (problem for problem in object_problems(model) if problem.ref.name == name)
 
     assert len(problem.checks) == 2
 

@@ -103,9 +103,9 @@ def problems(home, *arguments):
     done = home.run(
         *arguments, "--json", timeout=1500, KUBECONFIG=home.kept("source").state.kubeconfig
     )
-    return {
-        (p["cause"], p["object"].partition("/")[2]): p for p in json.loads(done.stdout)["problems"]
-    }
+    listed = json.loads(done.stdout)["problems"]
+    parts = [part for problem in listed for part in problem.get("parts", [problem])]
+    return {(part["cause"], part["object"].partition("/")[2]): part for part in parts}
 
 
 def versions(home):
