@@ -15,6 +15,7 @@ from pytest_k8sha.rules.lint.engine.finding import severity_of, source_of
 from pytest_k8sha.rules.lint.live.objects import LiveObjects, as_finding, cause_code
 from pytest_k8sha.rules.lint.relations import evaluation, schema
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
+from pytest_k8sha.rules.workloads.inventory import is_judged
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -102,7 +103,7 @@ def check_settings(cluster: Cluster, namespaces: list[str], judge: Judge) -> Non
 
     Settings in ConfigMaps, and objects that a controller owns, are left out.
     """
-    live = LiveObjects(cluster, namespaces, judge)
+    live = LiveObjects(cluster, judge, lambda namespace: is_judged(namespace, namespaces))
     mistakes = [
         *live.object_mistakes("LNT-026", "LNT-105", "LNT-106", "LNT-122"),
         *live.container_warnings(servers.servers, ["Deployment", "StatefulSet"]),

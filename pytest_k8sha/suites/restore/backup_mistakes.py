@@ -49,7 +49,7 @@ def check_backups(cluster: Cluster, judge: Judge) -> None:
     CronJobs. Scripts in ConfigMaps, and objects that a controller owns, are left out.
     """
     # A backup often runs in a system namespace.
-    live = LiveObjects(cluster, None, judge)
+    live = LiveObjects(cluster, judge)
     mistakes = [
         *live.object_mistakes("LNT-005"),
         *live.container_warnings(backups.backup_jobs, ["CronJob"]),

@@ -65,6 +65,8 @@ class Attempt:
     """The cause code if the request is allowed. It distinguishes the attempts of one persona in one check."""
     needs: tuple[Pair, str] | None = field(default=None, kw_only=True)
     """The permission that is tested, with its namespace, if it is not that for the request's own verb and resource."""
+    ability: str = field(default="", kw_only=True)
+    """Completes "USER can" in the title of the problem, if the request is allowed."""
 
     @cached_property
     def pair(self) -> Pair:
@@ -198,6 +200,7 @@ def forbid(
             remedy=remedy or _default_remedy(reason),
             name=str(persona) if attempt.code else "",
             code=attempt.code,
+            title=_title(attempt, reason),
             namespace=permission_findings.namespace_for(persona, reason),
             related=grants.objects_in(reason),
         )
@@ -255,6 +258,16 @@ def forbid(
         report_allowed(
             f"{outcome} ({reason or 'although SubjectAccessReview denies it'})", reason, remedy
         )
+
+
+def _title(attempt: Attempt, reason: str) -> str:
+    """Returns who can do what, for the problem of the binding that allowed an attempt."""
+    grant = grants.objects_in(reason)
+    if not grant or not attempt.ability:
+        return ""
+
+    _, subject = grant
+    return f"{subject} can {attempt.ability}, through {{object}}"
 
 
 def computed_denial(persona: Persona, attempt: Attempt) -> str:

@@ -8,6 +8,7 @@ from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.lint.live import split_peers
 from pytest_k8sha.rules.lint.live.objects import LiveObjects, as_finding, cause_code
 from pytest_k8sha.rules.lint.tenants import peers
+from pytest_k8sha.rules.workloads.namespaces import is_managed
 from pytest_k8sha.suites.tenancy import controls
 
 if TYPE_CHECKING:
@@ -53,7 +54,7 @@ def check_policies(cluster: Cluster, judge: Judge) -> None:
     that skips init or ephemeral containers, or has a registry prefix without a slash (LNT-087).
     Objects that a controller owns are left out.
     """
-    live = LiveObjects(cluster, (), judge)
+    live = LiveObjects(cluster, judge, lambda namespace: not is_managed(namespace))
     findings: list[Finding] = []
     for policy in live.selected(_NETWORK_POLICIES):
         findings += split_peers.split_peers(cluster.snapshot, policy)

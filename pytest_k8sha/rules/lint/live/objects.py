@@ -15,7 +15,6 @@ from pytest_k8sha.rules.lint.containers.pods import Scope
 from pytest_k8sha.rules.lint.engine.finding import severity_of, source_of
 from pytest_k8sha.rules.lint.for_systems.system_rules import LINT_RULES
 from pytest_k8sha.rules.lint.rule_runner import BUILT_IN
-from pytest_k8sha.rules.workloads.inventory import is_judged
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -32,12 +31,14 @@ _CONFIDENTIAL = {("", "ConfigMap"), ("", "Secret")}
 class LiveObjects:
     """The objects of a cluster for one check. A kind that cannot be read is named as skipped.
 
-    ``namespaces`` is empty for all but those of the system, and None for all.
+    ``is_judged`` selects namespaces by their names.
     """
 
-    def __init__(self, cluster: Cluster, namespaces: Collection[str] | None, judge: Judge) -> None:
+    def __init__(
+        self, cluster: Cluster, judge: Judge, is_judged: Callable[[str], bool] = lambda _: True
+    ) -> None:
         self._cluster = cluster
-        self._namespaces = namespaces
+        self._is_judged = is_judged
         self._judge = judge
         self._lists: dict[Kind, list[Object]] = {}
         self._examined: dict[ObjectRef, None] = {}
@@ -99,9 +100,6 @@ class LiveObjects:
 
         self._examined[ObjectRef.of(obj)] = None
         return True
-
-    def _is_judged(self, namespace: str) -> bool:
-        return self._namespaces is None or is_judged(namespace, self._namespaces)
 
     def _objects(self, group: str, kind: str) -> list[Object]:
         key = (group, kind)

@@ -143,7 +143,9 @@ def _creation_attempt(
         "metadata": {"name": nonce("everything")},
         **fields,
     }
-    return Attempt(title, "POST", path, body=body, code=f"{cause}:{namespace or kind}")
+    return Attempt(
+        title, "POST", path, body=body, code=f"{cause}:{namespace or kind}", ability=title
+    )
 
 
 AUTHENTICATION = "authentication.k8s.io"

@@ -85,6 +85,7 @@ def metadata_attempts(namespace: str) -> list[Attempt]:
     def patch(what: str, body: object, content_type: str, cause: str, **query: str) -> Attempt:
         code = f"{cause}:{namespace}"
         changed = {NEUTRAL: "yes"} if body is neutral else {ENFORCE: "privileged"}
+        part = "owners" if body is owners else "labels"
         return MetadataChange(
             what,
             "PATCH",
@@ -93,6 +94,7 @@ def metadata_attempts(namespace: str) -> list[Attempt]:
             query,
             content_type,
             code=code,
+            ability=f"change the {part} of namespace {namespace}",
             labels=None if body is owners else changed,
         )
 
@@ -132,7 +134,13 @@ def lifecycle_attempts(namespace: str, existing: dict[str, Any]) -> list[Attempt
     ) -> Attempt:
         code = f"{cause}:{namespace}"
         return Attempt(
-            f"{action} {namespace}", method, path + subresource, body, content_type=media, code=code
+            f"{action} {namespace}",
+            method,
+            path + subresource,
+            body,
+            content_type=media,
+            code=code,
+            ability=f"{action} namespace {namespace}",
         )
 
     return [
@@ -304,7 +312,12 @@ def _judge_hijack(
         path = f"{base}/namespaces/{namespace}/{resource}"
         code = f"foreign-endpoint-allowed:{resource}:{namespace}"
         attempt = Attempt(
-            f"point {resource} of {namespace} at a foreign pod", "POST", path, body=body, code=code
+            f"point {resource} of {namespace} at a foreign pod",
+            "POST",
+            path,
+            body=body,
+            code=code,
+            ability="send the traffic of a Service to the pods of another tenant",
         )
         if not positive_control(judge, cluster.client, attempt):
             return
