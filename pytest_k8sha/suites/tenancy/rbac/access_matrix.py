@@ -23,6 +23,7 @@ from pytest_k8sha.rules.tenancy.permissions.access import (
     scan,
     served_pairs,
 )
+from pytest_k8sha.rules.tenancy.permissions.access_types import READING
 from pytest_k8sha.rules.tenancy.permissions.rbac_rules import ANONYMOUS, UNAUTHENTICATED
 from pytest_k8sha.rules.tenancy.subjects import about_persona
 from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant, authorize
@@ -334,11 +335,12 @@ def _judge_scan(judge: Judge, cluster: Cluster, persona_scan: Scan, spaces: Sequ
 
         explanation = grants.explain(cluster, reason, pairs[0])
         grant = grants.objects_in(reason)
+        only_reads = any(spaces) and all(pair.verb in READING for pair in pairs)
         is_routine = are_routine(grant, pairs, is_namespaced=any(spaces))
         judge.failed(
             subject,
             seen=f"may {listing(pairs)}: {explanation}",
-            remedy=_remedy(persona_scan.persona, explanation, grant),
+            remedy=_remedy(persona_scan.persona, explanation, grant, only_reads=only_reads),
             name=name,
             code=f"access-allowed:{permissions_code(pairs, most=len(pairs))}",
             namespace=permission_findings.namespace_for(persona_scan.persona, reason),
@@ -359,8 +361,14 @@ def _judge_scan(judge: Judge, cluster: Cluster, persona_scan: Scan, spaces: Sequ
         cloud_roles.report_unseen(judge, persona_scan.persona)
 
 
-def _remedy(persona: Persona, explanation: str, grant: Sequence[ObjectRef]) -> str:
-    """Returns how to revoke a permission. A controller in a tenant's namespace may need it."""
+def _remedy(
+    persona: Persona, explanation: str, grant: Sequence[ObjectRef], *, only_reads: bool
+) -> str:
+    """Returns how to revoke a permission. A controller in a tenant's namespace may need it.
+
+    ``only_reads`` says that the permissions only read namespaced objects. Such a program can usually be limited to one
+    namespace, which a scheduler or an operator often cannot.
+    """
     revoke = permission_findings.remedy(explanation)
     if not persona.account or persona.account == "default":
         return revoke
@@ -369,7 +377,7 @@ def _remedy(persona: Persona, explanation: str, grant: Sequence[ObjectRef]) -> s
     if not any(pod["spec"].get("serviceAccountName") == persona.account for pod in pods):
         return revoke
 
-    if [ref.kind for ref in grant] == ["ClusterRoleBinding", "ServiceAccount"]:
+    if only_reads and [ref.kind for ref in grant] == ["ClusterRoleBinding", "ServiceAccount"]:
         binding, account = grant
         return (
             f"configure the pods of {account} to use only their own namespace, and then bind the account there with "
@@ -377,8 +385,8 @@ def _remedy(persona: Persona, explanation: str, grant: Sequence[ObjectRef]) -> s
         )
 
     return (
-        f"pods run as this service account, and whoever can create a pod in {persona.namespace} has its permissions. "
-        f"If the pods need them, move the workload to a namespace of the platform. Otherwise, {revoke}"
+        f"move the pods that run as {persona.account} to a platform namespace, because whoever can create a pod in "
+        f"{persona.namespace} has their permissions. Only if they do not need those, {revoke}"
     )
 
 

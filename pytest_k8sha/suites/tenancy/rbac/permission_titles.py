@@ -18,6 +18,8 @@ _ABILITIES = (
     ("pods", {"create"}, "create pods"),
     ("serviceaccounts/token", {"create"}, "get a token for every service account"),
     ("nodes/proxy", {"get", "create"}, "use the kubelet API of every node"),
+    ("pods", {"delete"}, "delete every pod"),
+    ("persistentvolumeclaims", {"update", "patch"}, "change every PersistentVolumeClaim"),
 )
 """A resource, the verbs of which one is enough, and what they allow. The most dangerous comes first."""
 _SHOWN = 2
