@@ -385,8 +385,8 @@ def _remedy(
         )
 
     return (
-        f"move the pods that run as {persona.account} to a platform namespace, because whoever can create a pod in "
-        f"{persona.namespace} has their permissions. Only if they do not need those, {revoke}"
+        f"move the workload that runs as {persona.account} to a platform namespace: whoever can create a pod in "
+        f"{persona.namespace} has its permissions. Only if it does not need those, {revoke}"
     )
 
 
