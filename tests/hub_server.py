@@ -16,7 +16,7 @@ NUMBER = "@NUMBER@"
 # A star marks a kind without a namespace.
 KINDS = {
     "v1": "*Namespace *Node *PersistentVolume ConfigMap Event LimitRange PersistentVolumeClaim Pod"
-    " ResourceQuota Secret Service ServiceAccount",
+    " ReplicationController ResourceQuota Secret Service ServiceAccount",
     "admissionregistration.k8s.io/v1": "*MutatingWebhookConfiguration *ValidatingWebhookConfiguration",
     "apiextensions.k8s.io/v1": "*CustomResourceDefinition",
     "apiregistration.k8s.io/v1": "*APIService",
@@ -151,7 +151,7 @@ class ListRequest(NamedTuple):
 
 
 class HubServer(ThreadingHTTPServer):
-    """Serves ``counts[kind]`` objects of each of `TEMPLATES`. A list with a selector is empty."""
+    """Serves ``counts[kind]`` objects of each of `TEMPLATES`. A list by label or name is empty."""
 
     def __init__(self, counts):
         super().__init__(("127.0.0.1", 0), Handler)
@@ -217,7 +217,13 @@ class Handler(BaseHTTPRequestHandler):
         url = urlsplit(self.path)
         query = dict(parse_qsl(url.query))
         kind = self.server.kinds.get(url.path)
-        if kind and not {"labelSelector", "fieldSelector"} & query.keys():
+        is_whole = "labelSelector" not in query and "metadata.name" not in query.get(
+            "fieldSelector", ""
+        )
+        if kind and is_whole and "continue" not in query:
+            self.server.lists.append(ListRequest(kind, query, self.headers["Accept-Encoding"]))
+
+        if kind and is_whole:
             self.send(200, self.server.page(kind, query))
         elif url.path in self.server.documents:
             self.send(200, json.dumps(self.server.documents[url.path]))
@@ -225,9 +231,6 @@ class Handler(BaseHTTPRequestHandler):
             self.send(200, '{"items":[]}')
         else:
             self.send(404, '{"kind":"Status"}')
-
-        if kind and "continue" not in query:
-            self.server.lists.append(ListRequest(kind, query, self.headers["Accept-Encoding"]))
 
     def do_POST(self):
         self.rfile.read(int(self.headers["Content-Length"]))

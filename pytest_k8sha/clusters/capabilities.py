@@ -46,6 +46,7 @@ from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
 
 ANNOTATION_COPY_OF = "k8sha.dev/copy-of"
 _AT_LEAST = re.compile(r"(nodes|zones|members)>=(\d+)")
@@ -161,18 +162,25 @@ def remedy(requires: Iterable[str]) -> str | None:
     return f"NAME={spec} creates such a cluster"
 
 
-def probe(client: Client, provided: Mapping[str, str]) -> Capabilities:
+def probe(
+    client: Client, provided: Mapping[str, str], lists: Snapshot | None = None
+) -> Capabilities:
     """Detects the capabilities of a cluster, and adds those that its provider has ``provided``.
 
     It sends only reads and access reviews. Anything unreadable is listed as a problem, never
     assumed. Raises `TransportError` or `ApiError` if not even the version can be read.
+    With ``lists``, it shares the list of nodes with the checks.
     """
     capabilities = Capabilities(version=str(client.get("/version").get("gitVersion", "")))
     capabilities.known.update(provided)
     for step, prefixes in _STEPS.items():
+        detect = partial(step, client, capabilities)
+        if step is _nodes:
+            detect = partial(_nodes, client, capabilities, lists)
+
         try:
             eventually(
-                partial(step, client, capabilities),
+                detect,
                 what=step.__name__,
                 timeout=RETRY_TIMEOUT,
                 accept=lambda _: True,
@@ -223,10 +231,10 @@ def _metrics(client: Client, capabilities: Capabilities) -> None:
         capabilities.known["metrics"] = "metrics.k8s.io answers"
 
 
-def _nodes(client: Client, capabilities: Capabilities) -> None:
+def _nodes(client: Client, capabilities: Capabilities, lists: Snapshot | None = None) -> None:
     nodes: list[dict[str, Any]] = []
     with suppress(KindNotServed):
-        nodes = client.resource("v1", "Node").list()
+        nodes = lists.current("v1", "Node") if lists else client.resource("v1", "Node").list()
 
     usable = [n for n in nodes if not is_cordoned(n)]
     zones = {n["metadata"].get("labels", {}).get(ZONE) for n in usable} - {None}

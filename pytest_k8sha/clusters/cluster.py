@@ -214,7 +214,7 @@ class Cluster(
             if cluster.capabilities.missing(["zones>=2"]):
                 pytest.skip("needs two zones")
         """
-        capabilities = probe(self.client, self.provider.capabilities(self.state))
+        capabilities = probe(self.client, self.provider.capabilities(self.state), self.snapshot)
         self.guard.uid = capabilities.uid
         return capabilities
 

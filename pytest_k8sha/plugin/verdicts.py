@@ -128,8 +128,10 @@ class Verdicts:
         self, item: pytest.Item, call: pytest.CallInfo[None]
     ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
         """Concludes the test after its set-up or call, cleans up after its teardown, and masks secrets."""
-        report = yield
         case = case_of(item)
+        with pytest_reports.without_unused_traceback(self.session, case, call):
+            report = yield
+
         if self.session.dry:
             return report
 

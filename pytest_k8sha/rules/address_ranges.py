@@ -147,6 +147,8 @@ def cluster_reader(cluster: Cluster) -> Reader:
             cached = cluster.snapshot.cached(api_version, kind)
             if cached:
                 return cached
+            if cluster.snapshot.read_only:
+                return cluster.snapshot.list(api_version, kind)
 
         selector = f"metadata.name={name}" if name else None
         return cluster.resource(api_version, kind).list(fields=selector)

@@ -236,10 +236,12 @@ def _get(cluster: Cluster, deadline: clock.Deadline, path: str, **query: Any) ->
 def _items(cluster: Cluster, deadline: clock.Deadline, path: str, **query: Any) -> Iterator[Object]:
     """Yields the objects of a list, page by page.
 
-    A read-only run reuses its cached list of pods, to which ``query`` does not apply. The rest must be current.
+    A read-only run reuses its cached list of pods, to which ``query`` does not apply. Its bundled checks also reuse
+    those of nodes and Services. The rest must be current.
     """
-    if path == "/api/v1/pods" and cluster.is_read_only:
-        cached = cluster.snapshot.cached("v1", "Pod")
+    kind = {"/api/v1/pods": "Pod", "/api/v1/nodes": "Node", "/api/v1/services": "Service"}.get(path)
+    if kind and cluster.is_read_only and (kind == "Pod" or cluster.snapshot.read_only):
+        cached = cluster.snapshot.cached("v1", kind)
         if cached is not None:
             yield from cached
             return

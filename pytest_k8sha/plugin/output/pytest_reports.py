@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
@@ -47,15 +49,41 @@ def set_outcome(
     elif verdict is Verdict.PASSED:
         report.outcome = "passed"
     else:
-        # Any other exception is a bug in the check, and only its traceback helps.
-        is_expected = error is None or isinstance(error, (K8shaError, AssertionError))
         traceback = ""
-        if session.options.traceback or not is_expected:
+        if _shows_traceback(session, error):
             traceback = str(report.longrepr or "")
 
         text = compose(result, session.output_mask()(traceback))
         report.outcome = "failed"
         report.longrepr = Body.of(result, text, report.location)  # type: ignore[assignment]
+
+
+def _shows_traceback(session: Session, error: BaseException | None) -> bool:
+    # Any other exception is a bug in the check, and only its traceback helps.
+    is_expected = error is None or isinstance(error, (K8shaError, AssertionError))
+    return session.options.traceback or not is_expected
+
+
+@contextmanager
+def without_unused_traceback(
+    session: Session, case: Case | None, call: pytest.CallInfo[None]
+) -> Iterator[None]:
+    """Has pytest format the error of a bundled check as with ``--tb=line``, if `set_outcome` replaces the text.
+
+    For the usual styles, pytest parses the source file of every frame, which takes longer than most checks.
+    """
+    is_check = case is not None and case.is_bundled and case.judged and call.when != "teardown"
+    if not is_check or call.excinfo is None or _shows_traceback(session, call.excinfo.value):
+        yield
+        return
+
+    option = session.config.option
+    style = option.tbstyle
+    option.tbstyle = "line"
+    try:
+        yield
+    finally:
+        option.tbstyle = style
 
 
 def _clean_failure(

@@ -54,7 +54,7 @@ def plans_to_check(
     if plans:
         return list(plans)
 
-    jobs = [job["metadata"] for job in cluster.resource("batch/v1", "CronJob").list()]
+    jobs = [job["metadata"] for job in cluster.snapshot.current("batch/v1", "CronJob")]
     cronjob_plans = []
     for namespace, name in sorted((meta["namespace"], meta["name"]) for meta in jobs):
         if is_judged(namespace, ()) and NAMED.search(name):

@@ -34,12 +34,16 @@ class Reader:
         return self.cluster.client.request("GET", path, query=query or None, timeout=left)
 
     def _cached(self, path: str) -> list[dict[str, Any]] | None:
-        """Returns the nodes or pods, the largest lists, if a read-only run has already listed them."""
+        """Returns the objects of a collection if a read-only run has already listed their kind."""
         target = Target.of(path)
         snapshot = self.cluster.snapshot
-        kind = {"nodes": "Node", "pods": "Pod"}.get(target.resource)
-        if kind and snapshot.read_only and snapshot.cached("v1", kind) is not None:
-            return snapshot.list("v1", kind, target.namespace)
+        if not snapshot.read_only:
+            return None
+
+        for kind in self.cluster.kinds:
+            is_target = kind.plural == target.resource and kind.path(target.namespace) == path
+            if is_target and snapshot.cached(kind.api_version, kind.kind) is not None:
+                return snapshot.list(kind.api_version, kind.kind, target.namespace)
         return None
 
     def list(self, section: str, path: str) -> list[dict[str, Any]] | None:

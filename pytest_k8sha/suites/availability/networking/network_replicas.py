@@ -47,7 +47,7 @@ def check_replicas(cluster: Cluster, judge: Judge) -> None:
         replicas for component in components for replicas in replicas_of(cluster, component)
     ]
     require(installed, " or ".join(component.name for component in components))
-    nodes = len(cluster.resource("v1", "Node").list())
+    nodes = len(cluster.snapshot.current("v1", "Node"))
     judge.add(evaluate(replicas, nodes) for replicas in installed)
 
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import EnvironmentFailure, RequestError
-from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.model import LABEL_RUN
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.rules.catalogue import Cause, check
@@ -204,7 +204,9 @@ def platform_namespaces(cluster: Cluster, tenants: Sequence[Tenant]) -> list[str
     permission is most dangerous there."""
     tenant_namespaces = {namespace for tenant in tenants for namespace in tenant.namespaces}
     cluster_namespaces = {
-        name_of(space) for space in cluster.resource("v1", "Namespace").list(labels=f"!{LABEL_RUN}")
+        name_of(space)
+        for space in cluster.snapshot.current("v1", "Namespace")
+        if LABEL_RUN not in labels_of(space)
     }
     return sorted(
         cluster_namespaces - tenant_namespaces, key=lambda name: (name != "kube-system", name)

@@ -89,7 +89,7 @@ def test_a_read_only_run_reads_the_same_namespaces_once(read_only: bool) -> None
 
     retries, guard = SimpleNamespace(enabled=read_only), SimpleNamespace(ceiling=Impact.OBSERVE)
     client: Any = SimpleNamespace(request=request, retries=retries, guard=guard)
-    cluster: Any = SimpleNamespace(client=client, snapshot=Snapshot(client))
+    cluster: Any = SimpleNamespace(client=client, snapshot=Snapshot(client), kinds=[])
     first, once = collect(cluster, ["shop"]), len(paths)
     assert collect(cluster, ["shop"]).data == first.data != {}
     assert len(paths) == (once if read_only else 2 * once)

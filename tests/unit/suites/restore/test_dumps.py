@@ -231,6 +231,7 @@ def found_by_name(
         resource=lambda _, kind: SimpleNamespace(
             list=lambda *_: listed[kind], find=lambda name, _: there[name]
         ),
+        snapshot=SimpleNamespace(current=lambda _, kind: listed[kind]),
         capabilities=SimpleNamespace(known={"nodes:real": ""} if real else {}),
     )
     monkeypatch.setattr(backup_cronjobs, "server_time", lambda _: backup_cronjobs.seconds_of(NOW))

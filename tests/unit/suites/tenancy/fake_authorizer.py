@@ -81,7 +81,7 @@ class Server:
         if kind == "Namespace":
             return SimpleNamespace(
                 get=named,
-                list=lambda **_: [named(name) for name in (*SERVICE_ACCOUNTS, "kube-system")],
+                list=lambda *_, **__: [named(name) for name in (*SERVICE_ACCOUNTS, "kube-system")],
             )
         if kind == "ServiceAccount":
             return SimpleNamespace(

@@ -432,7 +432,9 @@ def large_cluster(monkeypatch, size, *grants, **options):
 
     def resource(version, kind):
         if kind == "Namespace":
-            return SimpleNamespace(list=lambda **_: [*original(version, kind).list(), *namespaces])
+            return SimpleNamespace(
+                list=lambda *_, **__: [*original(version, kind).list(), *namespaces]
+            )
         # No RoleBinding shows what ABAC or a webhook allows.
         if kind == "RoleBinding" and (cluster.abac or not cluster.complete):
             return SimpleNamespace(list=list)

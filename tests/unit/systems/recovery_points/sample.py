@@ -68,7 +68,9 @@ def cluster_of(objects, forbidden):
     return SimpleNamespace(
         client=SimpleNamespace(discovery=SimpleNamespace(preferred=list(map(_kind_of, objects)))),
         snapshot=SimpleNamespace(
+            client=None,
             list=list_kind,
+            compressed=list_kind,
             once=lambda _, read: read(),
             derived=lambda *_: list_kind("v1", "Secret"),
         ),
