@@ -79,6 +79,8 @@ def check_first_sync(cluster: Cluster, judge: Judge) -> None:
     and manual and suspended syncs are assumed to be started. A finding is a suggestion if the
     needed object is older than the sync that manages it, or if an Application with limited retries
     needs a CRD or a namespace that no earlier wave has.
+
+    The check is not evaluated if more than 100,000 objects are deployed to the cluster itself.
     """
     objects = ClusterObjects(cluster)
     if not any(objects.serves(*kind) for kind in SYNC_KINDS):

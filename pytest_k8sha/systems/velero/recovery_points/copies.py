@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from typing import NamedTuple
 from collections import defaultdict
 from typing import TYPE_CHECKING
 
@@ -16,22 +18,38 @@ if TYPE_CHECKING:
 CLAIM_UID = "velero.io/pvc-uid"
 
 
+class _Copy(NamedTuple):
+    """The Backup of a copy, and its place in a list. A cluster has too many to keep them parsed."""
+
+    backup: tuple[str, str]
+    objects: Sequence[Object]
+    position: int
+
+
 class VolumeCopies:
     """The copies of a whole cluster. Get it with `ClusterObjects.shared`."""
 
     def __init__(self, objects: ClusterObjects) -> None:
-        self._completed: dict[tuple[str, ...], list[Object]] = defaultdict(list)
+        self._completed: dict[tuple[str, ...], list[_Copy]] = defaultdict(list)
         self._backups: set[tuple[str, str]] = set()
 
-        for copy in (*objects.list(GROUP, "PodVolumeBackup"), *objects.list(GROUP, "DataUpload")):
-            self._backups.add(parent_of(copy, "velero.io/backup-name"))
-            if value_at(copy, "status.phase") == "Completed":
-                self._completed[_source_of(copy)].append(copy)
-                if CLAIM_UID in labels_of(copy):
-                    self._completed[(labels_of(copy)[CLAIM_UID],)].append(copy)
+        for kind in ("PodVolumeBackup", "DataUpload"):
+            self._add(objects.compressed(GROUP, kind))
+
+    def _add(self, objects: Sequence[Object]) -> None:
+        for position, obj in enumerate(objects):
+            copy = _Copy(parent_of(obj, "velero.io/backup-name"), objects, position)
+            self._backups.add(copy.backup)
+            if value_at(obj, "status.phase") == "Completed":
+                self._completed[_source_of(obj)].append(copy)
+                if CLAIM_UID in labels_of(obj):
+                    self._completed[(labels_of(obj)[CLAIM_UID],)].append(copy)
 
     def of(self, claim: Claim) -> list[Object]:
         """Returns the completed copies of a claim, or of an earlier one with its name. One may occur twice."""
+        return [copy.objects[copy.position] for copy in self._of(claim)]
+
+    def _of(self, claim: Claim) -> list[_Copy]:
         keys: list[tuple[str, ...]] = [
             (claim.obj["metadata"].get("uid", ""),),
             (claim.namespace, claim.name),
@@ -41,7 +59,7 @@ class VolumeCopies:
 
     def backups_of(self, claim: Claim) -> set[tuple[str, str]]:
         """Returns the `key_of` each Backup that copied a claim."""
-        return {parent_of(copy, "velero.io/backup-name") for copy in self.of(claim)}
+        return {copy.backup for copy in self._of(claim)}
 
     def has_any(self, backup: Object) -> bool:
         return key_of(backup) in self._backups
