@@ -37,7 +37,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from enum import Enum, auto
+from enum import IntEnum, auto
 from functools import lru_cache
 from typing import Any
 
@@ -50,7 +50,7 @@ from pytest_k8sha.core.safety.free_text import HARMLESS, SENSITIVE, redact_text
 from pytest_k8sha.core.safety.redact import is_credential
 
 
-class _Mode(Enum):
+class _Mode(IntEnum):  # a mode is hashed for each value, which is slow for a plain Enum
     """How the values of a field are treated. The module's docstring has examples."""
 
     KNOWN = auto()
@@ -403,6 +403,11 @@ def _mode_of(key: str, parent: _Mode) -> _Mode:
     return _Mode.KNOWN if _KNOWN_FIELD.fullmatch(key) else parent
 
 
+@lru_cache(maxsize=4096)
+def _is_public_field(key: str) -> bool:
+    return bool(_PUBLIC_FIELD.fullmatch(key))
+
+
 def _string(value: str, key: str, mode: _Mode) -> str:
     """Returns the string, or its replacement. ``mode`` is that of the field itself."""
     if mode is _Mode.KNOWN:
@@ -415,9 +420,7 @@ def _string(value: str, key: str, mode: _Mode) -> str:
         return placeholders.url(value) if is_url else value
 
     if mode is _Mode.UNKNOWN:
-        is_public = (
-            _PUBLIC_FIELD.fullmatch(key) and _PUBLIC_VALUE.fullmatch(value) and "://" not in value
-        )
+        is_public = _is_public_field(key) and _PUBLIC_VALUE.fullmatch(value) and "://" not in value
         is_schedule = key in {"schedule", "cron"} and _SCHEDULE.fullmatch(value)
         if is_public or is_schedule or HARMLESS.fullmatch(value):
             return value

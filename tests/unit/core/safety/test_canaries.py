@@ -51,11 +51,13 @@ def stand_in(objects):
     """A cluster that only lists the objects."""
 
     def resource(version, kind):
-        def listed(namespace="", **_):
+        def listed(namespace="", each_page=lambda _: None, **_):
             matches = [
                 obj for obj in objects if (obj["apiVersion"], obj["kind"]) == (version, kind)
             ]
-            return [obj for obj in matches if namespace in {"", obj["metadata"].get("namespace")}]
+            page = [obj for obj in matches if namespace in {"", obj["metadata"].get("namespace")}]
+            each_page(page)
+            return page
 
         def find(name, namespace=""):
             return next((obj for obj in listed(namespace) if obj["metadata"]["name"] == name), None)

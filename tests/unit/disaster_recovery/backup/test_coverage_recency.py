@@ -48,7 +48,7 @@ def cluster_of(objects):
         return [obj for obj in objects if (obj["apiVersion"], obj["kind"]) == (api_version, kind)]
 
     client = SimpleNamespace(discovery=SimpleNamespace(preferred=kinds))
-    snapshot = SimpleNamespace(list=list_kind, once=lambda _, read: read())
+    snapshot = SimpleNamespace(list=list_kind, compressed=list_kind, once=lambda _, read: read())
     return SimpleNamespace(client=client, kinds=kinds, snapshot=snapshot)
 
 
