@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import NamedTuple
 from collections import defaultdict
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.extension import annotations_of, labels_of, name_of, owner_of, value_at
 from pytest_k8sha.systems.velero.installation import GROUP
