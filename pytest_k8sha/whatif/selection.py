@@ -25,11 +25,15 @@ DEFAULT_REHEARSALS = (
 """The checks that use a copy, and need no option."""
 
 DRY_RUN_CHECKS = (
-    *("TEN-ESC-001", "TEN-ESC-002", "TEN-ESC-005", "TEN-ESC-007"),
-    *("TEN-HIJ-001", "TEN-HIJ-002", "TEN-NSP-001", "TEN-NSP-002", "TEN-STO-001"),
+    "TEN-ESC-001",
+    "TEN-ESC-002",
+    "TEN-HIJ-001",
+    "TEN-HIJ-002",
+    "TEN-NSP-001",
+    "TEN-NSP-002",
 )
 """The isolation checks that a read-only run answers on that copy. They send only dry runs, which roles and admission
-policies decide. The copy has no quotas, and read-only checks report missing quotas and Pod Security labels."""
+policies decide. Read-only checks already report cluster-wide permissions, quotas and Pod Security labels."""
 
 STANDBY_REHEARSAL = "AVL-WIF-008"
 STANDBY_CREDENTIALS = "FLT-DRF-002"

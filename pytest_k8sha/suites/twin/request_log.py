@@ -25,6 +25,7 @@ class Write:
     resource: str
     namespace: str
     labels: tuple[tuple[str, str], ...] | None = None
+    name: str = ""
 
 
 @dataclass
@@ -52,7 +53,9 @@ class RequestLog:
             is_new = method == "POST" and not target.subresource
             labels = tuple((value_at(body, "metadata.labels") or {}).items()) if is_new else None
             name = f"{target.resource}/{target.subresource}".rstrip("/")
-            write = Write(_OPERATIONS[method], target.group, name, target.namespace, labels)
+            write = Write(
+                _OPERATIONS[method], target.group, name, target.namespace, labels, target.name
+            )
             self.writes.append((len(self.findings), write))
         elif method == "GET" and identity == self.administrator and path not in self._created:
             if path == "/metrics":

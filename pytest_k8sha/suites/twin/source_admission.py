@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.providers.twin.provider import about
 from pytest_k8sha.core.kubernetes.flags import command_line, parse_flags
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
+from pytest_k8sha.core.kubernetes.selectors import selects
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.rules.workloads.admission.admission_requests import Request
 
@@ -40,6 +42,7 @@ class SourceAdmission:
             name
             for name, matcher in self._matchers
             if request.matched_by({**matcher, **any_labels}) is not False
+            and not _excludes_namespace(matcher, write)
         ]
 
     def namespace(self, name: str) -> Object:
@@ -96,3 +99,19 @@ class SourceAdmission:
             validating = snapshot.of_kind(_GROUP, "ValidatingAdmissionPolicy")
             policies += [policy for policy in validating if name_of(policy) in unenforced]
         return policies
+
+
+def _excludes_namespace(matcher: Object, write: Write) -> bool:
+    """Whether a namespaceSelector excludes the Namespace that is written. The write may change its other labels, so
+    only the label with its name counts."""
+    if write.group or write.resource.partition("/")[0] != "namespaces" or not write.name:
+        return False
+
+    selector = matcher.get("namespaceSelector") or {}
+    required_name = (selector.get("matchLabels") or {}).get(NAMESPACE_NAME, write.name)
+    if required_name != write.name:
+        return True
+
+    expressions = selector.get("matchExpressions") or ()
+    about_name = [each for each in expressions if each["key"] == NAMESPACE_NAME]
+    return not selects({"matchExpressions": about_name}, {NAMESPACE_NAME: write.name})

@@ -69,8 +69,8 @@ def source_objects():
         yield binding(f"{team}/relabel", f"{team}-dev")
 
     yield role("relabel", "patch", "namespaces")
-    yield role("volumes", "create", "persistentvolumes")
-    yield binding("volumes", "open-dev")
+    yield role("self-service", "create", "namespaces")
+    yield binding("self-service", "open-dev")
     yield role("election", "create", "endpoints")
     yield objects.manifest("v1", "ServiceAccount", "open/database")
     yield binding("open/election", "database", "ServiceAccount")
@@ -146,11 +146,11 @@ def test_relabelling_is_a_problem_and_a_leader_election_is_a_suggestion(model):
 
 def test_a_reported_binding_neither_fails_again_nor_passes(model):
     assert result_of(model, "TEN-ACC-002").verdict is Verdict.FAILED
-    assert result_of(model, "TEN-STO-001").verdict is Verdict.NOT_EVALUATED
+    assert result_of(model, "TEN-NSP-002").verdict is Verdict.NOT_EVALUATED
 
 
 def test_the_other_checks_and_the_rehearsal_pass(model):
-    checks = {*DRY_RUN_CHECKS, "AVL-WIF-002"} - {"TEN-NSP-001", "TEN-HIJ-001", "TEN-STO-001"}
+    checks = {*DRY_RUN_CHECKS, "AVL-WIF-002"} - {"TEN-NSP-001", "TEN-HIJ-001", "TEN-NSP-002"}
 
     for check in checks:
         result = result_of(model, check)
