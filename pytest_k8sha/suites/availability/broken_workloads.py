@@ -227,6 +227,7 @@ class BrokenWorkloads:
                     remedy=failure.remedy,
                     cause=cause,
                     code="pods-not-running",
+                    title="" if ready else "{object} {has|have} no ready replica",
                 )
 
     def healthy(self, cluster: Cluster, namespaces: Collection[str]) -> Inventory:
