@@ -75,7 +75,7 @@ def _turn(section: Section, position: int) -> tuple[int, float]:
         return 1, 0
 
     # This section has the most varied risks: replicas, placement, capacity and drains.
-    return 2, position / 2 if section is Section.NEXT_FAILURE else position
+    return 2, position / 1.5 if section is Section.NEXT_FAILURE else position
 
 
 def urgency(problem: Problem) -> tuple[tuple[int, ...], int, str, str, str]:
