@@ -46,7 +46,7 @@ _ADMISSION_GAPS = ("containers-not-checked", "open-prefix")
     on_copy="configuration",
     needs_cluster="the running pods show which peers were meant; LNT-081 and LNT-087 read manifests",
 )
-def check_policies(cluster: Cluster, judge: Judge) -> None:
+def check_policies(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     """It is a problem if an ingress rule has a `namespaceSelector` and a `podSelector` as two peers
     (LNT-081), the `podSelector` matches only pods of those namespaces, and other pods run there too.
 
@@ -54,7 +54,11 @@ def check_policies(cluster: Cluster, judge: Judge) -> None:
     that skips init or ephemeral containers, or has a registry prefix without a slash (LNT-087).
     Objects that a controller owns are left out.
     """
-    live = LiveObjects(cluster, judge, lambda namespace: not is_managed(namespace))
+
+    def is_judged(namespace: str) -> bool:
+        return namespace in namespaces if namespaces else not is_managed(namespace)
+
+    live = LiveObjects(cluster, judge, is_judged)
     findings: list[Finding] = []
     for policy in live.selected(_NETWORK_POLICIES):
         findings += split_peers.split_peers(cluster.snapshot, policy)

@@ -87,11 +87,11 @@ def test_two_peers_are_a_problem_only_if_the_pods_show_the_mistake(peers, pods, 
         *(manifest("v1", "Pod", path, labels) for path, labels in pods.items()),
     ]
 
-    assert list(failures(judged(check_policies, objects)).values()) == expected
+    assert list(failures(judged(check_policies, objects, [])).values()) == expected
 
 
 def test_unreadable_policies_do_not_pass():
-    verdict, _ = judged(check_policies, [], forbidden=["NetworkPolicy"]).conclude()
+    verdict, _ = judged(check_policies, [], [], forbidden=["NetworkPolicy"]).conclude()
 
     assert verdict is Verdict.NOT_EVALUATED
 
@@ -108,7 +108,7 @@ def test_an_admission_policy_is_judged_only_with_its_real_text(is_twin, expected
         targets=[{"rego": "image := input.review.object.spec.containers[_].image"}],
     )
 
-    verdict, _ = judged(check_policies, [template], is_twin=is_twin).conclude()
+    verdict, _ = judged(check_policies, [template], [], is_twin=is_twin).conclude()
 
     assert verdict is expected
 
