@@ -92,7 +92,8 @@ def short_path(path: Path) -> str:
 class Overview:
     """What the terminal shows about a run. ``arguments`` (see `arguments_for`) is added to each suggested command.
     ``closing`` are the caller's last lines, such as the reason for the exit code and the path of the report.
-    ``show_commands`` is False if the patches are yet to be rehearsed: an entry then only describes its patch."""
+    ``show_commands`` is False if the patches are yet to be rehearsed: an entry then only describes its patch.
+    ``news`` are the caller's lines between the answers and the list."""
 
     model: ReportModel
     earlier: ReportModel | None = None
@@ -100,6 +101,7 @@ class Overview:
     arguments: str = ""
     closing: Sequence[str] = ()
     show_commands: bool = True
+    news: Sequence[str] = ()
 
     def all_lines(self) -> list[str]:
         """Returns the list and the footer, however many rows the ten entries take."""
@@ -227,16 +229,17 @@ class Overview:
 
     def _list(self, shown: Sequence[TodoItem]) -> list[ScreenSection]:
         """Returns the parts above the footer."""
+        news = ScreenSection([(ESSENTIAL, list(self.news))])
         if self._is_whatif:
-            return self._answers()
+            return [news, *self._answers()]
 
         # In a whole run with problems, the footer's count is enough for a check that could not decide.
         only_errors = bool(shown) and not requested_checks(self.model)
         incomplete = ScreenSection([(ESSENTIAL, self._footer(shown).lines_above_list())])
         if self._run_answers:
-            return [*self._list_with_answers(shown), incomplete]
+            return [*self._opening(), news, *self._list_after_answers(shown), incomplete]
 
-        parts = [*self._heading(), incomplete, *self._notices(only_errors=only_errors)]
+        parts = [news, *self._heading(), incomplete, *self._notices(only_errors=only_errors)]
         parts += self._recovery
         if shown:
             parts.append(ScreenSection([(EXPLANATION, [""])]))
@@ -252,9 +255,8 @@ class Overview:
             parts.append(status(answers_text.NOTHING_BROKEN))
         return [*parts, ScreenSection([(EXPLANATION, [""])])]
 
-    def _list_with_answers(self, shown: Sequence[TodoItem]) -> Iterator[ScreenSection]:
-        """Yields the answers, the entries, and then the notices that the answers do not replace."""
-        yield from self._opening()
+    def _list_after_answers(self, shown: Sequence[TodoItem]) -> Iterator[ScreenSection]:
+        """Yields the entries, and then the notices that the answers do not replace."""
         yield from self._heading()
         yield from self._entries().parts(shown)
         yield outages_part(self.model)

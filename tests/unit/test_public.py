@@ -51,6 +51,7 @@ PUBLIC = [
     "RequestFailed",
     "Response",
     "RestorePlan",
+    "RootCause",
     "Run",
     "Severity",
     "Target",

@@ -179,9 +179,10 @@ def _of_crash(
         remedy = "correct `command` and `args`, or build the image for the nodes' CPU architecture"
         is_permanent = True
     else:
-        remedy = (
-            "the log has the cause; `previous=True` returns the log from before the last restart"
-        )
+        remedy = "read the cause in the container's log from before its last restart (`kubectl logs --previous`)"
+        if not last:  # it has never run, so it has no log
+            remedy = "correct the cause that `kubectl describe pod` shows"
+
         owner_kinds = [owner.get("kind") for owner in owner_references(pod)]
         is_permanent = (
             "Job" not in owner_kinds

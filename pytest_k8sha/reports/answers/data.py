@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.core.reason_code import ReasonCode
 from pytest_k8sha.reports.answers.model import Basis, RunAnswer, ShortAnswer, not_known
 from pytest_k8sha.reports.answers.observations import RunObservations, undecided
 from pytest_k8sha.reports.labels import listed, plural
@@ -98,9 +96,10 @@ def _with_backups(entries: Sequence[DataEntry], left_out: int) -> RunAnswer:
 
 
 def _without_entries(observed: RunObservations) -> Iterator[RunAnswer]:
-    for result in observed.results_of(COVERAGE):
-        if result.verdict is Verdict.NOT_EVALUATED and result.reason_code is ReasonCode.OTHER:
-            yield RunAnswer(ShortAnswer.NOT_APPLICABLE, result.reason, Basis.CONFIGURATION)
+    # The check is also not evaluated if a snapshot lacks the claims, so only their number counts.
+    if observed.measured(COVERAGE, "claims") == 0:
+        fact = "no PersistentVolumeClaim or database was found"
+        yield RunAnswer(ShortAnswer.NOT_APPLICABLE, fact, Basis.CONFIGURATION)
 
     yield from observed.unless_evaluated("the backups were not checked", COVERAGE)
 

@@ -5,31 +5,44 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from pytest_k8sha.core.model import PLATFORM, Verdict
+from pytest_k8sha.core.reason_code import ReasonCode
 from pytest_k8sha.reports.answers.model import Basis, RunAnswer, ShortAnswer, not_known
 from pytest_k8sha.reports.answers.observations import RunObservations, basis_of, undecided
+from pytest_k8sha.reports.labels import listed
 from pytest_k8sha.reports.ownership.owners import Owners
 from pytest_k8sha.reports.problems import Consequence
+from pytest_k8sha.rules.workloads.namespaces import is_system
 
 _PERMISSIONS = "TEN-ACC-001"
+_EVERYONE = "TEN-ACC-011"
+_POD_SECURITY = "TEN-POD-006"
 _POLICIES = "TEN-NET-015"
 _PROBES = ("TEN-NET-002", "TEN-NET-016")
 _REQUIRED = {
     "access to other tenants was not checked": (_PERMISSIONS,),
     "cluster-wide permissions were not checked": ("TEN-ACC-002",),
-    "the permissions of all users were not checked": ("TEN-ACC-011",),
+    "the permissions of all users were not checked": (_EVERYONE,),
     "impersonation was not checked": ("TEN-ESC-003",),
     "access to kubelets was not checked": ("TEN-ESC-006",),
     "the network was not checked": (_POLICIES, *_PROBES),
-    "Pod Security was not checked": ("TEN-POD-006", "TEN-POD-001"),
+    "Pod Security was not checked": (_POD_SECURITY, "TEN-POD-001"),
 }
 """A yes needs one check of each row."""
+_IF_APPLICABLE = ("TEN-ACC-009", "TEN-ACC-010")
+"""These may have no subjects, but must not be left out of the run."""
+_DRY_RUNS = {
+    "TEN-NSP-001": "change namespaces",
+    "TEN-NSP-002": "change namespaces",
+    "TEN-ESC-001": "give itself more permissions",
+    "TEN-ESC-002": "give itself more permissions",
+}
+"""A tenant that can do one of these things can remove what keeps it apart."""
 
 
 def candidates(observed: RunObservations) -> Iterator[RunAnswer]:
     """Yields answers, of which the first counts."""
     if _has_no_neighbours(observed):
-        fact = "fewer than two tenants were found"
-        yield RunAnswer(ShortAnswer.NOT_APPLICABLE, fact, Basis.CONFIGURATION)
+        yield from _without_neighbours(observed)
 
     # Access that a tenant has is graver than a safeguard that is missing.
     with_access = observed.problems_of(_PERMISSIONS, *_PROBES)
@@ -47,11 +60,45 @@ def candidates(observed: RunObservations) -> Iterator[RunAnswer]:
         for problem in observed.problems_of(*checks):
             yield observed.from_problem(ShortAnswer.NOT_KNOWN, problem)
 
+    yield from _untried(observed)
+
+    # This is a suggestion if a DaemonSet needs the level, but Pod Security then confines nothing.
+    for finding in observed.failures_of(_POD_SECURITY):
+        if finding.suggestion and finding.code == "pod-security-level:privileged":
+            yield observed.from_finding(ShortAnswer.NOT_KNOWN, finding)
+
     # A neighbour that can reach a node or the cluster scope can reach this team too.
     if any(result.left_out for result in deciding):
         yield not_known("it also depends on findings of others, which this report leaves out")
 
     yield _yes(observed)
+
+
+def _untried(observed: RunObservations) -> Iterator[RunAnswer]:
+    for check in (*_IF_APPLICABLE, *_DRY_RUNS):
+        if not observed.results_of(check):
+            yield not_known(f"{check} did not run")
+
+    for check, action in _DRY_RUNS.items():
+        for result in observed.results_of(check):
+            # A copy shows that RBAC denies the requests, even where it cannot rule out other authorizers.
+            was_denied = bool(result.subjects.get(Verdict.PASSED))
+            if result.reason_code is ReasonCode.NEEDS_WRITE_ACCESS and not was_denied:
+                yield not_known(f"whether a tenant can {action} was not checked: {result.reason}")
+
+
+def _without_neighbours(observed: RunObservations) -> Iterator[RunAnswer]:
+    # What every user may do is open even if there is no second tenant.
+    for problem in observed.problems_of(_EVERYONE):
+        yield observed.from_problem(ShortAnswer.NO, problem)
+
+    # A tenant's namespace can have the name of an add-on.
+    teams = Owners.of(observed.facts).teams
+    add_ons = [name for name in sorted(teams) if teams[name] == PLATFORM and not is_system(name)]
+    fact = "fewer than two tenants were found"
+    if add_ons:
+        fact += f"; counted as the platform: {listed(add_ons, 2)}"
+    yield RunAnswer(ShortAnswer.NOT_APPLICABLE, fact, Basis.CONFIGURATION)
 
 
 def _has_no_neighbours(observed: RunObservations) -> bool:

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core.model import Impact, Verdict
+from pytest_k8sha.core.model import Impact, Purpose, Verdict
 from pytest_k8sha.reports.answers.model import Basis, RunAnswer, ShortAnswer, not_known
 from pytest_k8sha.reports.copies import REHEARSALS
 from pytest_k8sha.reports.legacy_findings import without_scenario_count
@@ -45,6 +45,15 @@ class RunObservations:
     def failures_of(self, *checks: str) -> list[Offender]:
         """Returns the failed findings of the checks, the most urgent first."""
         return [f for p in self.ranked for f in p.findings if f.check.startswith(checks)]
+
+    def broken_databases(self) -> list[Problem]:
+        """Returns the problems of databases with a member that does not run now."""
+        return [p for p in self.problems_of("AVL-RUN-") if p.purpose is Purpose.DATABASE]
+
+    def measured(self, check: str, name: str) -> float | None:
+        """Returns the value of a measure of a check. None if it was not recorded."""
+        measures = [measure for result in self.results_of(check) for measure in result.measures]
+        return next((measure.value for measure in measures if measure.name == name), None)
 
     def from_finding(self, short: ShortAnswer, finding: Offender) -> RunAnswer:
         fact = ": ".join(filter(None, [finding.subject, without_scenario_count(finding.seen)]))

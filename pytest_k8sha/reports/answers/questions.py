@@ -75,7 +75,9 @@ def run_answers(
             answer = not_known(gap)
         if failed_tests and answer.short is ShortAnswer.YES:
             answer = not_known(f"its checks passed, but {listed(failed_tests, 2)} failed")
-        if model.selection and answer.short is ShortAnswer.YES:
+
+        has_no_data = question is RunQuestion.DATA and answer.short is ShortAnswer.NOT_APPLICABLE
+        if model.selection and (answer.short is ShortAnswer.YES or has_no_data):
             answer = replace(answer, fact=f"for {model.selection}, {answer.fact}")
         answers[question] = answer
     return answers

@@ -33,7 +33,10 @@ _REAL_LOSSES = (
 _PLACEMENT = ("AVL-PLC-", "AVL-DNS-001")
 _NOT_ON_A_COPY = (
     "AVL-API-",
+    "AVL-CFG-002",
     "AVL-CNI-",
+    "AVL-DBS-001",
+    "AVL-DBS-003",
     "AVL-ETC-",
     "AVL-HAP-",
     "AVL-KPL-",
@@ -110,6 +113,12 @@ def _doubts(observed: RunObservations) -> Iterator[RunAnswer]:
         if not problem.minor:
             yield observed.from_problem(ShortAnswer.NOT_KNOWN, problem)
 
+    for problem in observed.broken_databases():
+        yield observed.from_problem(ShortAnswer.NOT_KNOWN, problem)
+
+    # On a copy, every volume attaches, whatever the state of its storage.
+    yield from undecided(observed.results_of("AVL-STO-"))
+
     if _count(observed, "zones") == "0" and not observed.was_evaluated(_ZONES):
         fact = "it survives the loss of any node, but no node has a zone label"
         yield not_known(fact, Basis.REHEARSED)
@@ -132,8 +141,7 @@ def _yes(observed: RunObservations) -> RunAnswer:
 
 
 def _has_one_zone(observed: RunObservations) -> bool:
-    measures = [measure for result in observed.results_of(_ZONES) for measure in result.measures]
-    if any(measure.name == "zones" and measure.value == 1 for measure in measures):
+    if observed.measured(_ZONES, "zones") == 1:
         return True
 
     # For runs without a rehearsal, and the records of earlier releases.

@@ -18,7 +18,17 @@ if TYPE_CHECKING:
 
 _CLUSTER_LOSS = "FLT-LOS-001"
 _REAL_FAILOVERS = ("FLT-LOS-", "FLT-PTH-", "FLT-DAT-001", "FLT-FNC-", "FLT-ERR-", "FLT-FED-003")
-_DECIDING = (*_REAL_FAILOVERS, STANDBY_REHEARSAL, STANDBY_CREDENTIALS)
+_DATABASES = (
+    "AVL-DBS-001",
+    "AVL-DBS-002",
+    "AVL-DBS-003",
+    "AVL-DBS-008",
+    "AVL-DBS-009",
+    "AVL-DBS-010",
+    "AVL-DBS-011",
+)
+"""The replica of a database is a standby too. Its failure decides, but its success says nothing about a cluster."""
+_DECIDING = (*_REAL_FAILOVERS, *_DATABASES, STANDBY_REHEARSAL, STANDBY_CREDENTIALS)
 
 
 def candidates(observed: RunObservations, model: ReportModel) -> Iterator[RunAnswer]:
@@ -40,6 +50,9 @@ def candidates(observed: RunObservations, model: ReportModel) -> Iterator[RunAns
             fact = "after the loss of a cluster, the service of the failover plan was back in time"
             yield RunAnswer(ShortAnswer.YES, fact, basis_of(result))
 
+    for problem in observed.broken_databases():
+        yield observed.from_problem(ShortAnswer.NOT_KNOWN, problem)
+
     standbys = standby_answers(model)
     if standbys:
         yield from _rehearsed(observed, standbys)
@@ -57,6 +70,12 @@ def _rehearsed(observed: RunObservations, standbys: list[StandbyView]) -> Iterat
             fact = f"only the workloads at 0 replicas in {pair.standby} were compared; declare it with --standby"
             yield not_known(fact, Basis.REHEARSED)
 
+    # On a copy, a pod that crashes is ready.
+    clusters = {standby.pair.standby for standby in standbys}
+    for problem in observed.problems_of("AVL-RUN-001"):
+        if problem.cluster in clusters:
+            yield not_known(f"on {problem.cluster}, {problem.title}", Basis.CONFIGURATION)
+
     # A copy shows nothing about DNS, meshes and load balancers.
     for problem in observed.problems_of("FLT-"):
         if not problem.minor:
@@ -64,7 +83,7 @@ def _rehearsed(observed: RunObservations, standbys: list[StandbyView]) -> Iterat
 
     passed = sum(standby.counts[Verdict.PASSED] for standby in standbys)
     workloads = plural(passed, "workload is", "workloads are")
-    names = listed(sorted({standby.pair.standby for standby in standbys}), 2)
+    names = listed(sorted(clusters), 2)
     fact = f"{workloads} admitted and scheduled on {names}; DNS and the contents of volumes were not compared"
     yield RunAnswer(ShortAnswer.YES, fact, Basis.REHEARSED)
 

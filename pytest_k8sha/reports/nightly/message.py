@@ -28,7 +28,7 @@ from pytest_k8sha.reports.not_checked.missing_rights import missing_right, open_
 from pytest_k8sha.reports.overview.affected import affected_names
 from pytest_k8sha.reports.problems import Problem, TodoItem, problems, todo_list
 from pytest_k8sha.reports.recovery.table import recovery_table
-from pytest_k8sha.reports.screen import ScreenSection, cut, fit, listing, rows
+from pytest_k8sha.reports.screen import ScreenSection, cut, fit, listing
 from pytest_k8sha.reports.terminal import Overview, reference
 
 if TYPE_CHECKING:
@@ -224,7 +224,7 @@ def lines(outcome: NightOutcome, limit: int | None = None) -> Iterator[str]:
 
 
 def screen(outcome: NightOutcome, arguments: str, closing: Sequence[str], limit: int) -> list[str]:
-    """Returns what changed and why the night fails, and then the result as `k8sha run` shows it, in ``limit`` rows.
+    """Returns the answers, what changed and why the night fails, and then the list of `k8sha run`, in ``limit`` rows.
     ``arguments`` select the night's records in other commands."""
     # On the first night everything is new, and the overview lists it.
     new = todo_list(_new_problems(outcome)) if _has_earlier(outcome) else []
@@ -247,9 +247,13 @@ def screen(outcome: NightOutcome, arguments: str, closing: Sequence[str], limit:
     ]
     changes = fit(parts, limit // 2)
     overview = Overview(
-        outcome.model, exceptions=outcome.exceptions, arguments=arguments, closing=closing
+        outcome.model,
+        exceptions=outcome.exceptions,
+        arguments=arguments,
+        closing=closing,
+        news=changes,
     )
-    return [*changes, *overview.lines(limit - rows(changes))]
+    return overview.lines(limit)
 
 
 def _how_to_accept(outcome: NightOutcome, arguments: str) -> list[str]:

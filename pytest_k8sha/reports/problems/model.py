@@ -244,6 +244,8 @@ class TodoItem:
 
     @property
     def label(self) -> str:
+        if self.problems[0].section is Section.DATA:
+            return self.heading
         return self.problems[0].label
 
     @property

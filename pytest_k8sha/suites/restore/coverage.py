@@ -26,6 +26,7 @@ from pytest_k8sha.disaster_recovery.backup.coverage.tools import OUTSIDE, Covera
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.permissions import WORKLOADS, of_group
 from pytest_k8sha.rules.workloads import partial_inventory, unread_kinds
+from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.suites.restore.controls import BACKUP
 from pytest_k8sha.suites.restore.data_objectives import rpos_of
 
@@ -205,6 +206,8 @@ def check_coverage(
     claims = cluster_claims.read(objects, namespaces, inventory)
     claims += cluster_claims.databases_without_claims(objects, claims, namespaces, inventory)
     if not claims:
+        _require_no_system_claims(objects, namespaces)
+        judge.measure("claims", 0, "claims")
         raise NotEvaluated("there is no PersistentVolumeClaim")
 
     rpos = rpos_of(cluster, claims, namespaces, restore_plan)
@@ -229,6 +232,21 @@ def check_coverage(
                 if lacks_workload
                 else finding
             ]
+        )
+
+
+def _require_no_system_claims(objects: ClusterObjects, namespaces: Sequence[str]) -> None:
+    """Raises `NotEvaluated` if a run of the whole cluster has left out the claims of system namespaces."""
+    if namespaces:
+        return
+
+    claims = objects.list("", "PersistentVolumeClaim")
+    with_claims = {claim["metadata"]["namespace"] for claim in claims}
+    left_out = sorted(name for name in with_claims if not is_judged(name, namespaces))
+    if left_out:
+        raise NotEvaluated(
+            "only system namespaces have claims",
+            remedy=f"check them with --namespace {','.join(left_out)}",
         )
 
 

@@ -37,6 +37,8 @@ DECIDING = {
     "AVL-WIF-008": TAKEOVER,
     "RST-COV-001": DATA,
 }
+DRY_RUNS = ("TEN-NSP-001", "TEN-NSP-002", "TEN-ESC-001", "TEN-ESC-002")
+BINDINGS = ("TEN-ACC-009", "TEN-ACC-010")
 OWNERS = {"shop": "sales", "payroll": "finance", "kube-system": "platform"}
 
 
@@ -57,14 +59,24 @@ def standby(*, is_declared=True):
     return rehearsal
 
 
+def no_claims(cluster):
+    measures = {"claims": {"value": 0, "unit": "claims"}}
+    return result("not evaluated", "RST-COV-001", cluster, reason_code="other", measures=measures)
+
+
+def one_tenant():
+    checks = ("TEN-ACC-001", "TEN-NET-015")
+    return [result("not evaluated", check, reason_code="other") for check in checks]
+
+
 def well_run():
     """The results of a primary, east, whose database was restored, and of its standby, west."""
-    checks = [*DECIDING, "AVL-RUN-001", "AVL-RUN-002"]
+    checks = [*DECIDING, *DRY_RUNS, *BINDINGS, "AVL-RUN-001", "AVL-RUN-002"]
     checks += [f"{suite}-ANY-{n:03}" for suite in ("TEN", "AVL") for n in range(FEWEST_CHECKS)]
     return [
         *(result("passed", check, cluster) for check in checks for cluster in ("east", "west")),
         result("not evaluated", "AVL-WIF-008", "east", reason_code="other"),
-        result("not evaluated", "RST-COV-001", "west", reason_code="other"),
+        no_claims("west"),
         samples.coverage(samples.database()),
         samples.restored(samples.restore()),
         standby(),
@@ -162,6 +174,80 @@ def test_an_exception_does_not_turn_no_into_yes(run_with, check, code):
     assert answer.is_accepted
 
 
+@pytest.mark.parametrize("check", [*DRY_RUNS, *BINDINGS])
+def test_leaving_out_a_check_of_permissions_gives_no_yes(run_with, check):
+    assert answers_of(run_with(without=[check]))[ISOLATION].short is NOT_KNOWN
+
+
+@pytest.mark.parametrize(("subjects", "expected"), [({}, NOT_KNOWN), ({"passed": 2}, YES)])
+def test_isolation_needs_dry_runs_that_were_denied_at_least_on_a_copy(run_with, subjects, expected):
+    dry_run = result("not evaluated", "TEN-NSP-001", reason_code="needs-write-access")
+
+    assert answers_of(run_with(dry_run | {"subjects": subjects}))[ISOLATION].short is expected
+
+
+def test_a_tenant_that_is_privileged_on_purpose_gets_no_yes(run_with):
+    privileged = finding("pod-security-level:privileged", suggestion=True)
+
+    assert answers_of(run_with(failure("TEN-POD-006", privileged)))[ISOLATION].short is NOT_KNOWN
+
+
+def test_a_single_tenant_is_not_isolated_from_anonymous_users(run_with):
+    anonymous = failure("TEN-ACC-011", finding("granted"))
+    model = run_with(*one_tenant(), anonymous, without=["west"], owners={"shop": "sales"})
+
+    assert answers_of(model)[ISOLATION].short is NO
+
+
+def test_the_answer_for_a_single_tenant_names_what_was_taken_for_an_add_on(run_with):
+    model = run_with(*one_tenant(), without=["west"], owners=OWNERS | {"payroll": "platform"})
+
+    fact = answers_of(model)[ISOLATION].fact
+
+    assert "payroll" in fact
+    assert "kube-system" not in fact
+
+
+def test_claims_that_were_not_counted_are_not_taken_for_none(run_with):
+    unread = result("not evaluated", "RST-COV-001", "west", reason_code="other")
+
+    assert answers_of(run_with(unread))[DATA].short is NOT_KNOWN
+
+
+@pytest.mark.parametrize(("check", "takeover"), [("AVL-DBS-001", NO), ("AVL-RUN-001", NOT_KNOWN)])
+def test_the_broken_replica_of_a_database_counts_in_a_single_cluster(run_with, check, takeover):
+    ref = {"kind": "Deployment", "name": "web", "namespace": "shop"}
+    broken = failure(check, finding("pods-not-running", object=ref, purpose="database"))
+    model = run_with(broken, without=["west"])
+
+    answers = answers_of(model)
+
+    assert (answers[TAKEOVER].short, answers[SURVIVAL].short) == (takeover, NOT_KNOWN)
+
+
+@pytest.mark.parametrize(("cluster", "expected"), [("west", NOT_KNOWN), ("east", YES)])
+def test_a_standby_whose_pods_crash_gets_no_yes(run_with, cluster, expected):
+    model = run_with(failure("AVL-RUN-001", finding("pods-not-running"), cluster=cluster))
+
+    assert answers_of(model)[TAKEOVER].short is expected
+
+
+@pytest.mark.parametrize(
+    "doubt",
+    [result("inconclusive", "AVL-STO-008"), failure("AVL-CFG-002", finding("no-replication"))],
+)
+def test_a_rehearsal_does_not_outweigh_unread_storage_or_missing_replication(run_with, doubt):
+    assert answers_of(run_with(doubt))[SURVIVAL].short is NOT_KNOWN
+
+
+def test_the_page_tags_lost_data_with_the_heading_of_the_terminal(run_with):
+    model = run_with(failure("RST-COV-001", finding("not-selected")))
+
+    (tag,) = re.findall(r'<span class="kind kind-\d">([^<]+)', html.render(model))
+
+    assert tag.upper() in Overview(model).all_lines()
+
+
 def test_a_failed_test_of_the_user_prevents_every_yes(run_with):
     answers = answers_of(run_with(result("failed", "", nodeid="test_shop.py::test_failover")))
 
@@ -248,9 +334,7 @@ def test_data_needs_a_backup_elsewhere_and_a_real_restore(run_with, changed, exp
 
 
 def test_one_cluster_with_one_tenant_and_no_claims_has_one_question_that_applies(run_with):
-    checks = ("TEN-ACC-001", "TEN-NET-015", "RST-COV-001")
-    skipped = [result("not evaluated", check, reason_code="other") for check in checks]
-    model = run_with(*skipped, without=["west"], owners={"shop": "sales"})
+    model = run_with(*one_tenant(), no_claims("east"), without=["west"], owners={"shop": "sales"})
 
     shorts = [answer.short for answer in answers_of(model).values()]
 

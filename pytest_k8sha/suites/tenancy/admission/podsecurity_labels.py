@@ -32,6 +32,10 @@ if TYPE_CHECKING:
 
 LEVELS = ("privileged", "baseline", "restricted")
 _CAUTION = "; first correct the pods that `kubectl label --dry-run=server` warns about, or their replacements fail"
+_REMOVE_ACCESS = (
+    "Remove that access from the pod template, or move the workload to a namespace of the platform. Do not delete "
+    "the pod first: unless it is exempt, Pod Security rejects its replacement."
+)
 
 MAX_VERSION_LAG = 3
 """A pinned version that is this many minor releases behind the cluster misses the restrictions added since."""
@@ -48,12 +52,23 @@ MAX_VERSION_LAG = 3
     remedy="Set audit and warn first, and correct the pods that they report, because enforce refuses their "
     "replacements. Then set enforce. Use version latest for all three.",
     controls=controls.POD_SECURITY,
-    causes=[Cause("no-pod-security")],
+    causes=[
+        Cause("no-pod-security"),
+        Cause(
+            "pod-violates-pod-security",
+            "exposed",
+            "{object} {has|have} a pod with access to its node, although Pod Security forbids that",
+            code="pod-has-node-access",
+            object="namespace",
+            remedy=_REMOVE_ACCESS,
+        ),
+    ],
     on_copy="configuration",
 )
 def judge_labels(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Each namespace must enforce the promised level, audit and warn at the restricted level, and
-    pin no old version.
+    pin no old version. A label does not affect the pods that already run, so none of them may have
+    access to its node.
 
     The fix sets the labels at version `latest`. It leaves out `enforce` if a pod or pod template
     does not meet the level. There is no fix for `enforce` if a program, such as an operator or a CI
@@ -89,6 +104,22 @@ def judge_labels(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
                 _judge_mode(
                     judge, namespace, labels, mode, minimum, minor, fix, remedy, agent, title
                 )
+
+            if "enforce" not in levels and _is_strict(labels, "enforce", "baseline"):
+                _judge_running_pods(judge, cluster, namespace)
+
+
+def _judge_running_pods(judge: Judge, cluster: Cluster, namespace: str) -> None:
+    """Reports a pod with access to its node, which is older than the label of its namespace or exempt from it."""
+    workload, access = _with_node_access(cluster, namespace)
+    if workload:
+        about_namespace(judge, namespace).failed(
+            f"{namespace}: running pods",
+            seen=f"{workload} {access}",
+            remedy=_REMOVE_ACCESS,
+            code="pod-has-node-access",
+            title=f"{{object}} {{enforces|enforce}} Pod Security, but {workload} still {access}",
+        )
 
 
 def _with_node_access(cluster: Cluster, namespace: str) -> tuple[str, str]:

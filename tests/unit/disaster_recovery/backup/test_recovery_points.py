@@ -10,7 +10,7 @@ from pytest_k8sha.clusters.kube.discovery import Kind
 from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
 from pytest_k8sha.clusters.providers.twin.redaction import redact
 from pytest_k8sha.core import clock, yaml_io
-from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.errors import ApiError, NotEvaluated
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.well_known_labels import REGION, SERVICE_NAME
 from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
@@ -547,3 +547,16 @@ def test_the_title_names_a_local_volume_without_a_backup(reclaim):
     assert "shop/wiki" in title
     assert "pages" in title
     assert ("Delete" in title) == (reclaim == "Delete")
+
+
+@pytest.mark.parametrize(("has_claim", "counts"), [(False, [0]), (True, [])])
+def test_a_cluster_with_a_claim_in_a_system_namespace_is_not_without_data(has_claim, counts):
+    system_claim, _ = claim("vault")
+    system_claim["metadata"]["namespace"] = "kube-system"
+    cluster = cluster_of([system_claim] if has_claim else [])
+    judge = Judge()
+
+    with pytest.raises(NotEvaluated):
+        check_coverage(cluster, [], judge, RestorePlan())
+
+    assert [measure.value for measure in judge.measures] == counts

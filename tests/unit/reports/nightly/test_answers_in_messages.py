@@ -29,3 +29,12 @@ def test_a_team_gets_the_answers_about_its_own_objects(site):
     assert "payroll/pay" in lines[3]
     assert message["text"].splitlines()[1].startswith(f"{RunQuestion.SURVIVAL} NO:")
     assert "payroll" not in message["text"]
+
+
+def test_the_terminal_prints_the_answers_before_the_changes(site):
+    results = [data for data in well_run() if data["cluster"] == "east"]
+    site.night(results)
+
+    screen = site.night([*results, failure("AVL-WIF-003", finding("volume-topology"))]).stdout
+
+    assert screen.index(RunQuestion.DATA) < screen.index("NEW [") < screen.index("most urgent")

@@ -1,0 +1,38 @@
+"""A label of Pod Security does not confine the pods that ran before it was set."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+
+import pytest
+
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.suites.tenancy.admission.podsecurity import PREFIX
+from pytest_k8sha.suites.tenancy.admission.podsecurity_labels import judge_labels
+from tests.unit.disaster_recovery.backup.test_recovery_points import cluster_of
+from tests.unit.rules.workloads.test_health import make
+
+
+@pytest.mark.parametrize(
+    ("is_privileged", "phase", "codes"),
+    [(True, "Running", ["pod-has-node-access"]), (True, "Succeeded", []), (False, "Running", [])],
+)
+def test_a_privileged_pod_fails_a_namespace_with_the_right_labels(is_privileged, phase, codes):
+    namespace = make("v1/Namespace", "bank")
+    modes = ("enforce", "audit", "warn")
+    namespace["metadata"]["labels"] = {PREFIX + mode: "restricted" for mode in modes}
+
+    container = {"name": "agent", "securityContext": {"privileged": is_privileged}}
+    pod = make("v1/Pod", "agent", spec={"containers": [container]}, status={"phase": phase})
+    pod["metadata"]["namespace"] = "bank"
+
+    cluster = cluster_of([namespace, pod])
+    cluster.capabilities = SimpleNamespace(version="v1.34.1")
+    cluster.state = SimpleNamespace(provider="context")
+    tenant = SimpleNamespace(namespaces=["bank"], expects=SimpleNamespace(pod_security="baseline"))
+    judge = Judge()
+
+    judge_labels(judge, cluster, [tenant])
+
+    assert [f.code for f in judge.findings if f.verdict is Verdict.FAILED] == codes
