@@ -248,6 +248,8 @@ def _workload_problem(
         remedy = _move_members(effect, outcome.scenario)
         return problem._replace(remedy=remedy, variant="uneven-volumes")
 
+    if code == "control-plane":
+        return problem._replace(remedy=outcome.control_plane_remedy)
     if effect.cause and effect.cause.code == code:
         return problem._replace(remedy=effect.cause.remedy, caused_by=effect.cause.root)
     return problem
