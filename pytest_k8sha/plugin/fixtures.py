@@ -12,8 +12,6 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha.plugin.collection.bundled_suites import suite_of
-
 if TYPE_CHECKING:
     from pytest_k8sha import Helm
     from pytest_k8sha.clusters.cluster import Cluster
@@ -99,7 +97,7 @@ def fleet(_k8sha: Session) -> Fleet:
 
 
 @pytest.fixture(scope="module")
-def fleet_overview(_k8sha: Session, request: pytest.FixtureRequest) -> Overview:
+def fleet_overview(_k8sha: Session) -> Overview:
     """The status of every cluster, including those that cannot be reached. It only reads.
 
     It is read again for each file, because tests in another file may have stopped clusters.
@@ -112,17 +110,7 @@ def fleet_overview(_k8sha: Session, request: pytest.FixtureRequest) -> Overview:
     """
     from pytest_k8sha.suites.failover.fleet import look
 
-    # As during other bundled checks, this lets the status reuse the cached lists: see `Snapshot.read_only`.
-    clusters = _k8sha.fleet.values() if suite_of(request.path) else ()
-    observed = [each for each in clusters if each.is_read_only and not each.retries.enabled]
-    for each in observed:
-        each.retries.enabled = True
-
-    try:
-        return look(_k8sha.fleet)
-    finally:
-        for each in observed:
-            each.retries.enabled = False
+    return look(_k8sha.fleet)
 
 
 @pytest.fixture(scope="session")

@@ -32,6 +32,7 @@ from pytest_k8sha.core.network import api_only
 from pytest_k8sha.core.reason_code import ReasonCode
 from pytest_k8sha.core.safety.json_values import plain
 from pytest_k8sha.plugin.collection import twin_checks
+from pytest_k8sha.plugin.collection.bundled_suites import suite_of
 from pytest_k8sha.plugin.collection.requirements import require_of_cluster, unfit_for
 from pytest_k8sha.plugin.item_state import Case, case_of, renew
 from pytest_k8sha.plugin.output import pytest_reports
@@ -116,6 +117,26 @@ class Verdicts:
     def pytest_skip_in_setup(self, item: pytest.Item) -> Generator[None, None, None]:
         with _skipping(item):
             yield
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_fixture_setup(
+        self, request: pytest.FixtureRequest
+    ) -> Generator[None, object, object]:
+        """Lets the fleet's status for bundled checks reuse the cached lists: see `Snapshot.read_only`."""
+        __tracebackhide__ = True
+        if request.fixturename != "fleet_overview" or self.session.dry:
+            return (yield)
+
+        clusters = self.session.fleet.values() if suite_of(request.node.path) else ()
+        observed = [each for each in clusters if each.is_read_only and not each.retries.enabled]
+        for cluster in observed:
+            cluster.retries.enabled = True
+
+        try:
+            return (yield)
+        finally:
+            for cluster in observed:
+                cluster.retries.enabled = False
 
     @pytest.hookimpl(wrapper=True, specname="pytest_runtest_call")
     def pytest_skip_in_call(self, item: pytest.Item) -> Generator[None, None, None]:
