@@ -244,7 +244,7 @@ def whatif(_k8sha: Session, cluster: Cluster) -> WhatIf:
     if _k8sha.options.whatif is None and cluster.state.provider != "twin":
         raise NotEvaluated(
             "no rehearsal on a copy was requested",
-            remedy="run `k8sha whatif`, or add --k8sha-whatif",
+            remedy="use `k8sha nightly --whatif`, `k8sha whatif`, or pytest --k8sha-whatif",
         )
     return _k8sha.options.whatif or WhatIf()
 

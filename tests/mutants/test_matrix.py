@@ -165,6 +165,7 @@ DECLARED += ("AVL-USE-001", "AVL-USE-002")  # they need metrics
 DECLARED += ("FLT-MON-", "AVL-VCL-", "TEN-VCL-", "TEN-GST-")
 DECLARED += ("AVL-WIF-", "AVL-CHG-", "AVL-UPG-", "AVL-STA-008", "AVL-STA-009", "AVL-STA-010")
 DECLARED += ("RST-ETC-009",)  # it needs a node that runs etcd
+DECLARED += ("RST-CFG-001",)  # it needs a CronJob or a Schedule
 DECLARED += ("AVL-REL-",)  # tests/integration/charts
 
 

@@ -84,11 +84,14 @@ class DryRunChecks:
                 evaluation.stop()
                 evaluation.revise()
         except K8shaError as error:
+            _discard_passes(case)
             raise _undecided(error.problem.partition(LOG)[0]) from error
 
         findings = case.judge.findings
         would_pass = not any(each.is_failed or each.is_inconclusive for each in findings)
         if would_pass and evaluation.doubts:
+            if evaluation.has_unanswered_requests:
+                _discard_passes(case)
             raise _undecided(evaluation.doubts[0])
         return result
 
@@ -138,6 +141,12 @@ class DryRunChecks:
 
 def _bundled_id(case: Case) -> str:
     return case.spec.id if case.spec and case.is_bundled else ""
+
+
+def _discard_passes(case: Case) -> None:
+    """Reports take the passes of a check without a verdict to mean that the copy denied all of its requests."""
+    findings = case.judge.findings
+    findings[:] = [finding for finding in findings if not finding.is_passed]
 
 
 def _undecided(reason: str) -> NotEvaluated:

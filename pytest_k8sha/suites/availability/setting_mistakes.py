@@ -129,7 +129,13 @@ def _finding(live: LiveObjects, mistake: Finding) -> Finding:
     is_balanced = _has_cluster_ip(live, source_of(mistake).obj)
     # The linter's remedy, a single replica, would drop the data of the other pods.
     remedy = "back up each pod, because their data may differ; then configure replication"
-    return replace(as_finding(mistake, suggestion=not is_balanced), remedy=remedy)
+    finding = replace(as_finding(mistake, suggestion=not is_balanced), remedy=remedy)
+
+    # A Job may have set up the replication.
+    missing = live.note_missing(["Job", "Service"])
+    if missing:
+        return finding.as_inconclusive(f"it depends on {', '.join(missing)}, which were not read")
+    return finding
 
 
 def _has_cluster_ip(live: LiveObjects, workload: Object) -> bool:

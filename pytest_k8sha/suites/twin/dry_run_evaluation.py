@@ -45,6 +45,7 @@ class DryRunEvaluation(Evaluation):
         self._reported = reported
         self.doubts: list[str] = []
         """After `revise`, the reasons why the check may not pass."""
+        self.has_unanswered_requests = False
 
     def revise(self) -> None:
         findings = self._judge.findings
@@ -55,6 +56,7 @@ class DryRunEvaluation(Evaluation):
             # A finding with a binding is about a request that RBAC allows, and that only a webhook may deny.
             if finding.is_inconclusive and not grant_of(finding):
                 findings[index] = self._skipped(finding, finding.seen)
+                self.has_unanswered_requests = True
 
     def _rated(self, finding: Finding) -> Finding:
         """Skips a failure that repeats a problem, and makes a suggestion of one that is common practice."""

@@ -67,9 +67,10 @@ def _parallel_pods(result: Start, admission: Admission, job_pods: list[Replica])
     quotas = admission.quotas[result.pod.next.namespace]
     removed = [replica.pod for replica in job_pods]
     count = 1
-    while count < wanted and not pod_quotas.rejection(
-        quotas, manifest, removed, [manifest] * count
-    ):
+    while count < wanted:
+        started = [manifest] * count
+        if pod_quotas.rejection(quotas, manifest, removed, started):
+            break
         count += 1
     return count
 

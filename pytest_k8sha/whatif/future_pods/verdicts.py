@@ -75,9 +75,8 @@ class Verdicts:
         """Returns the cause if a pod outranks others only because it gets the default PriorityClass."""
         name = start.admission.manifest["spec"].get("priorityClassName", "")
         priority_class = self._source.find("priorityclasses.scheduling.k8s.io", name)
-        if start.pod.replica.template.get("priorityClassName") or not priority_class.get(
-            "globalDefault"
-        ):
+        names_a_class = bool(start.pod.replica.template.get("priorityClassName"))
+        if names_a_class or not priority_class.get("globalDefault"):
             return None
 
         return RootCause(

@@ -25,13 +25,14 @@ SERVICE_ACCOUNTS = {"TEN-ACC-001", "TEN-ACC-002", "TEN-ACC-009"}
 TRULY_NEW = {
     ("public-charts", "baba65ff"): {"AVL-DNS-001", "AVL-HAP-001", "RST-COV-001"},
     ("public-charts", "bfd37659"): {"RST-COV-001"},
-    ("well-run", "baba65ff"): {"RST-COV-001", "RST-VEL-009", *SERVICE_ACCOUNTS},
-    ("well-run", "bfd37659"): {"RST-COV-001", "RST-VEL-009", *SERVICE_ACCOUNTS},
+    ("well-run", "baba65ff"): {"AVL-CFG-002", "RST-COV-001", "RST-VEL-009", *SERVICE_ACCOUNTS},
+    ("well-run", "bfd37659"): {"AVL-CFG-002", "RST-COV-001", "RST-VEL-009", *SERVICE_ACCOUNTS},
 }
 """The checks with news. Neither commit looked for claims without a backup, or judged service accounts where no user has
 a RoleBinding. baba65ff evaluated the cluster DNS only on real nodes. It also passed an HAProxy whose configuration file
 is empty, as it is in a snapshot; that is inconclusive now. Neither commit judged the age of a schedule's last backup
-without a restore plan, and no Velero runs in the copy of well-run."""
+without a restore plan, and no Velero runs in the copy of well-run. Neither applied the linter's rules to a cluster,
+and a Service of well-run selects pods by their version."""
 
 
 @dataclass

@@ -368,6 +368,7 @@ def test_pods_are_counted_if_their_owners_may_not_be_read(
         raise ApiError(403, method="GET", path="/apis")
 
     monkeypatch.setattr(Snapshot, "of_kind", forbidden)
+    monkeypatch.setattr(Snapshot, "compressed_of_kind", forbidden)
     read = inventory.read(lab.cluster, ["one-node", "pools", "argo"])
     counts = {str(workload): workload.replicas for workload in read.scalable}
     assert counts == {

@@ -68,6 +68,7 @@ EXPIRY = {
     ("TEN-VIS-001", "Lease.renewTime"): "it checks who can list Leases, and not their content",
     ("AVL-API-001", "Lease.renewTime"): "it asks each API server; AVL-API-002 checks the Leases",
     ("RST-WFL-001", "backups"): "it checks templates, and reads no run",
+    ("RST-CFG-001", "*"): "it checks scripts; RST-COV-001 judges the age of backups",
     ("RST-CLU-001", "backups"): "what GitOps applies needs no backup, and does not expire",
     ("RST-CLU-00[23]", "*"): "they check settings; RST-COV-001 judges the age of backups",
     (

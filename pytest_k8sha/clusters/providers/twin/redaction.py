@@ -373,6 +373,7 @@ def _is_plain_default(text: str) -> bool:
     return has_only_common_words and redact_text(text) == text
 
 
+@lru_cache(maxsize=4096)
 def _mode_of(key: str, parent: _Mode) -> _Mode:
     """Returns the mode of the field ``key``, given that of its parent. The first rule that matches
     wins.

@@ -29,8 +29,9 @@ _CONFIDENTIAL = {("", "ConfigMap"), ("", "Secret")}
 
 
 class LiveObjects:
-    """The objects of a cluster for one check. A kind that cannot be read is named as skipped.
+    """The objects of a cluster for one check.
 
+    A kind that cannot be read is named as skipped. The check cannot pass without a built-in kind that it judges.
     ``is_judged`` selects namespaces by their names.
     """
 
@@ -42,6 +43,7 @@ class LiveObjects:
         self._judge = judge
         self._lists: dict[Kind, list[Object]] = {}
         self._examined: dict[ObjectRef, None] = {}
+        self._refusals: dict[str, ApiError] = {}
         self.scope = Scope(self._objects)
 
     def object_mistakes(self, *rule_ids: str, only_custom: bool = False) -> Iterator[Finding]:
@@ -72,9 +74,22 @@ class LiveObjects:
             for container in pod.containers:
                 yield from (each for each in rule(container) if severity_of(each) == "warning")
 
+        self.note_missing(kinds)
+
     def selected(self, kinds: Iterable[Kind]) -> list[Object]:
         """Returns the objects that the check judges, and counts them as examined."""
-        return [obj for kind in kinds for obj in self._objects(*kind) if self._select(obj)]
+        objects: list[Object] = []
+        for group, kind in kinds:
+            objects += filter(self._select, self._objects(group, kind))
+            self.note_missing([kind])
+        return objects
+
+    def note_missing(self, kinds: Iterable[str]) -> list[str]:
+        """Returns those of the built-in kinds whose list was refused, in the plural. The check then cannot pass."""
+        missing = [kind for kind in kinds if kind in self._refusals]
+        for kind in missing:
+            self._judge.gaps.add(plural_of(kind), self._refusals[kind])
+        return [plural_of(kind) for kind in missing]
 
     def report(self, findings: Iterable[Finding]) -> None:
         """Adds one finding for each object and code, and a pass for each other object that was examined."""
@@ -115,6 +130,9 @@ class LiveObjects:
         except ApiError as error:
             if error.status != 403:
                 raise
+            if group in BUILT_IN_GROUPS:  # few roles have every custom kind
+                self._refusals[kind] = error
+
             self._judge.skipped(subject, "the user may not list them")
             return []
 

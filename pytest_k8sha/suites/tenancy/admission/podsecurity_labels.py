@@ -111,6 +111,12 @@ def judge_labels(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
 
 def _judge_running_pods(judge: Judge, cluster: Cluster, namespace: str) -> None:
     """Reports a pod with access to its node, which is older than the label of its namespace or exempt from it."""
+    try:
+        cluster.snapshot.current("v1", "Pod", namespace)
+    except K8shaError as error:
+        judge.gaps.add("Pods", error)
+        return
+
     workload, access = _with_node_access(cluster, namespace)
     if workload:
         about_namespace(judge, namespace).failed(

@@ -93,7 +93,25 @@ def test_two_peers_are_a_problem_only_if_the_pods_show_the_mistake(peers, pods, 
 def test_unreadable_policies_do_not_pass():
     verdict, _ = judged(check_policies, [], [], forbidden=["NetworkPolicy"]).conclude()
 
-    assert verdict is Verdict.NOT_EVALUATED
+    assert verdict is Verdict.INCONCLUSIVE
+
+
+@pytest.mark.parametrize("kind", ["StatefulSet", "Job", "Service"])
+def test_servers_neither_pass_nor_fail_without_a_kind_that_decides(kind):
+    service = manifest("v1", "Service", "back/db", selector={"app": "db"})
+
+    judge = judged(check_settings, [stateful_set("postgres:16"), service], [], forbidden=[kind])
+
+    assert judge.conclude()[0] is Verdict.INCONCLUSIVE
+
+
+@pytest.mark.parametrize(
+    ("kind", "expected"), [("CronJob", Verdict.INCONCLUSIVE), ("DaemonSet", Verdict.PASSED)]
+)
+def test_backups_pass_only_if_every_kind_of_backup_was_read(kind, expected):
+    schedule = manifest("velero.io/v1", "Schedule", "velero/daily", template={})
+
+    assert judged(check_backups, [schedule], forbidden=[kind]).conclude()[0] is expected
 
 
 @pytest.mark.parametrize(

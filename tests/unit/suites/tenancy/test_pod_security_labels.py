@@ -6,6 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.tenancy.admission.podsecurity import PREFIX
@@ -14,11 +15,7 @@ from tests.unit.disaster_recovery.backup.test_recovery_points import cluster_of
 from tests.unit.rules.workloads.test_health import make
 
 
-@pytest.mark.parametrize(
-    ("is_privileged", "phase", "codes"),
-    [(True, "Running", ["pod-has-node-access"]), (True, "Succeeded", []), (False, "Running", [])],
-)
-def test_a_privileged_pod_fails_a_namespace_with_the_right_labels(is_privileged, phase, codes):
+def labeled_cluster(*, is_privileged, phase):
     namespace = make("v1/Namespace", "bank")
     modes = ("enforce", "audit", "warn")
     namespace["metadata"]["labels"] = {PREFIX + mode: "restricted" for mode in modes}
@@ -30,9 +27,35 @@ def test_a_privileged_pod_fails_a_namespace_with_the_right_labels(is_privileged,
     cluster = cluster_of([namespace, pod])
     cluster.capabilities = SimpleNamespace(version="v1.34.1")
     cluster.state = SimpleNamespace(provider="context")
+    return cluster
+
+
+def judged(cluster):
     tenant = SimpleNamespace(namespaces=["bank"], expects=SimpleNamespace(pod_security="baseline"))
     judge = Judge()
-
     judge_labels(judge, cluster, [tenant])
+    return judge
+
+
+@pytest.mark.parametrize(
+    ("is_privileged", "phase", "codes"),
+    [(True, "Running", ["pod-has-node-access"]), (True, "Succeeded", []), (False, "Running", [])],
+)
+def test_a_privileged_pod_fails_a_namespace_with_the_right_labels(is_privileged, phase, codes):
+    judge = judged(labeled_cluster(is_privileged=is_privileged, phase=phase))
 
     assert [f.code for f in judge.findings if f.verdict is Verdict.FAILED] == codes
+
+
+def test_the_right_labels_do_not_pass_if_pods_cannot_be_listed():
+    cluster = labeled_cluster(is_privileged=True, phase="Running")
+    list_kind = cluster.snapshot.current
+
+    def refuse_pods(api_version, kind, *arguments):
+        if kind == "Pod":
+            raise ApiError(403, method="GET", path="/api/v1/pods")
+        return list_kind(api_version, kind, *arguments)
+
+    cluster.snapshot.current = refuse_pods
+
+    assert judged(cluster).conclude()[0] is Verdict.INCONCLUSIVE
