@@ -37,6 +37,7 @@ _DRY_RUNS = {
     "TEN-ESC-002": "give itself more permissions",
 }
 """A tenant that can do one of these things can remove what keeps it apart."""
+_USE_A_COPY = "it needs the copy that `k8sha check` and `k8sha nightly --whatif` start"
 
 
 def candidates(observed: RunObservations) -> Iterator[RunAnswer]:
@@ -84,7 +85,8 @@ def _untried(observed: RunObservations) -> Iterator[RunAnswer]:
             # A copy shows that RBAC denies the requests, even where it cannot rule out other authorizers.
             was_denied = bool(result.subjects.get(Verdict.PASSED))
             if result.reason_code is ReasonCode.NEEDS_WRITE_ACCESS and not was_denied:
-                yield not_known(f"whether a tenant can {action} was not checked: {result.reason}")
+                reason = result.reason if result.on_copy else _USE_A_COPY
+                yield not_known(f"whether a tenant can {action} was not checked: {reason}")
 
 
 def _without_neighbours(observed: RunObservations) -> Iterator[RunAnswer]:
