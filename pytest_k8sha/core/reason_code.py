@@ -29,7 +29,7 @@ class ReasonCode(StrEnum):
     NEEDS_REAL_CLUSTER = "needs-real-cluster"
     """The cluster is a copy, on which the check proves nothing."""
     NOT_REQUESTED = "not-requested"
-    """The check answers a question of `k8sha whatif` that was not asked."""
+    """The check needs a copy, or an option of `k8sha whatif`, that was not requested."""
     OTHER = "other"
     """An error ended the check, it does not apply, or it had no subject."""
 

@@ -84,6 +84,7 @@ class Verdicts:
     def _connect(self, case: Case) -> None:
         """Reaches the test's clusters. Raises if they do not meet its requirements."""
         session = self.session
+        dry_run_checks.require_copy_at_night(session, case)
         case.uses_copy = dry_run_checks.uses_copy(session, case)
         needs = replace(case.needs, impact=Impact.OBSERVE) if case.uses_copy else case.needs
 

@@ -238,14 +238,11 @@ def ingress_finders(request: pytest.FixtureRequest) -> list[Finder]:
 @pytest.fixture(scope="session")
 def whatif(_k8sha: Session, cluster: Cluster) -> WhatIf:
     """What to rehearse on a copy. A copy needs a local control plane, so it is created only on request."""
-    from pytest_k8sha.core.errors import NotEvaluated
+    from pytest_k8sha.plugin.collection.requirements import copy_not_requested
     from pytest_k8sha.whatif.selection import WhatIf
 
     if _k8sha.options.whatif is None and cluster.state.provider != "twin":
-        raise NotEvaluated(
-            "no rehearsal on a copy was requested",
-            remedy="use `k8sha nightly --whatif`, `k8sha whatif`, or pytest --k8sha-whatif",
-        )
+        raise copy_not_requested(_k8sha)
     return _k8sha.options.whatif or WhatIf()
 
 

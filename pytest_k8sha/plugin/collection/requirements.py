@@ -35,7 +35,7 @@ def unfit_for(session: Session, needs: Needs) -> NotEvaluated | None:
     if not (needs.impact and limit and needs.impact > limit):
         return None
 
-    if session.config.getoption("k8sha_nightly", default=False):
+    if is_nightly(session):
         obstacle = "a nightly run only reads"
         remedy = f"run it with `k8sha run`, on a cluster with ceiling={needs.impact}"
     else:
@@ -43,6 +43,20 @@ def unfit_for(session: Session, needs: Needs) -> NotEvaluated | None:
         command = commands.command("k8sha run --impact {}", str(needs.impact))
         remedy = f"use `{command}`"
     return _above_limit(needs.impact, limit, obstacle, remedy)
+
+
+def is_nightly(session: Session) -> bool:
+    return bool(session.config.getoption("k8sha_nightly", default=False))
+
+
+def copy_not_requested(
+    session: Session, code: ReasonCode = ReasonCode.NOT_REQUESTED
+) -> NotEvaluated:
+    """Returns the reason for a check that needs a copy, in a run that starts none."""
+    remedy = "run `k8sha whatif`, or add --k8sha-whatif"
+    if is_nightly(session):
+        remedy = "add --whatif to `k8sha nightly`"
+    return MissingPrerequisite(code, "no rehearsal on a copy was requested", remedy=remedy)
 
 
 def _above_limit(impact: Impact, limit: Impact, obstacle: str, remedy: str) -> NotEvaluated:

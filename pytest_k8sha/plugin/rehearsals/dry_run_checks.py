@@ -14,6 +14,7 @@ import pytest
 from pytest_k8sha.core.errors import LOG, K8shaError, NotEvaluated
 from pytest_k8sha.core.model import Impact, ObjectRef
 from pytest_k8sha.core.reason_code import MissingPrerequisite, ReasonCode
+from pytest_k8sha.plugin.collection.requirements import copy_not_requested, is_nightly
 from pytest_k8sha.plugin.item_state import Case, case_of
 from pytest_k8sha.whatif.selection import DEFAULT_REHEARSALS, DRY_RUN_CHECKS
 
@@ -41,6 +42,12 @@ def uses_copy(session: Session, case: Case) -> bool:
     cluster = session.cluster(case.cluster)
     has_tenants = bool(declared) or session.finds_tenants(cluster)
     return has_tenants and Impact.OBSERVE in (session.options.impact, cluster.ceiling)
+
+
+def require_copy_at_night(session: Session, case: Case) -> None:
+    """Raises `NotEvaluated` for a check that a nightly run, which never writes, would answer with ``--whatif``."""
+    if _bundled_id(case) in DRY_RUN_CHECKS and is_nightly(session) and not session.options.whatif:
+        raise copy_not_requested(session, ReasonCode.NEEDS_WRITE_ACCESS)
 
 
 class DryRunChecks:

@@ -19,7 +19,7 @@ _NEEDS = {
     ReasonCode.NEEDS_CLUSTERS: "more clusters",
     ReasonCode.NEEDS_RESTORE_PLAN: "a restore plan",
     ReasonCode.NEEDS_REAL_CLUSTER: "the real cluster",
-    ReasonCode.NOT_REQUESTED: "an option of k8sha whatif",
+    ReasonCode.NOT_REQUESTED: "a what-if option",
     ReasonCode.REQUIREMENT_UNKNOWN: "more read access",
 }
 _WRITING_IMPACTS = frozenset({"rehearse", "exercise", "disrupt"})

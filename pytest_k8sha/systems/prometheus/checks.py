@@ -301,8 +301,8 @@ def check_silences(cluster: Cluster, namespaces: list[str], judge: Judge) -> Non
     alertmanagers = []
     for namespace in namespaces or [""]:
         for stateful_set in cluster.snapshot.current("apps/v1", "StatefulSet", namespace):
-            selector = value_at(stateful_set, "spec.selector.matchLabels") or {}
-            if name_of(stateful_set) == f"alertmanager-{selector.get('alertmanager')}":
+            labels = value_at(stateful_set, "spec.template.metadata.labels") or {}
+            if name_of(stateful_set) == f"alertmanager-{labels.get('alertmanager')}":
                 alertmanagers.append(stateful_set)
     require(alertmanagers, "Alertmanager")
 

@@ -45,6 +45,7 @@ SAME_MEANING = {
     ("FLT-IST-002", "unrelated objects"): "a Gateway of Istio selects pods in all namespaces",
     ("AVL-STA-008", "unrelated objects"): "a copy of the CSI driver can mount the same volumes",
     ("RST-CLU-003", "unrelated objects"): "the copies deploy the same CRDs and namespaces in time",
+    ("RST-ETC-009", "unrelated objects"): "a copy of the CronJob saves the same etcd",
     ("TEN-KMJ-001", "unrelated objects"): "the copies really share the schema of a datastore",
     (
         "RST-MAN-003 RST-VEL-001",
