@@ -92,7 +92,10 @@ def _without_standby(observed: RunObservations, model: ReportModel) -> RunAnswer
     if not model.has_several_clusters:
         return RunAnswer(ShortAnswer.NOT_APPLICABLE, "only one cluster was checked")
 
-    codes = {result.reason_code for result in observed.results_of(STANDBY_REHEARSAL)}
+    results = observed.results_of(STANDBY_REHEARSAL)
+    codes = {result.reason_code for result in results}
+    if codes == {ReasonCode.NOT_REQUESTED}:
+        return not_known(results[0].reason)
     if codes == {ReasonCode.OTHER}:
         fact = "no standby was found; --standby declares one"
         return RunAnswer(ShortAnswer.NOT_APPLICABLE, fact, Basis.CONFIGURATION)

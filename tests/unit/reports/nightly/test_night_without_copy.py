@@ -26,3 +26,4 @@ def test_the_reasons_name_the_option_and_the_takeover_is_not_known(tmp_path):
 
     assert {result.check for result in model.results if " --whatif " in result.reason} == CHECKS
     assert answer.short is ShortAnswer.NOT_KNOWN
+    assert " --whatif " in answer.fact
