@@ -65,7 +65,9 @@ def run_answers(
     answers = {}
     for question in questions:
         if question is RunQuestion.TAKEOVER:
-            answer = next(takeover.candidates(RunObservations(model.results, ranked), model))
+            data = [entry for observed in clusters.values() for entry in observed.data]
+            all_clusters = RunObservations(model.results, ranked, data=data)
+            answer = next(takeover.candidates(all_clusters, model))
         else:
             rule = _RULES[question]
             answer = _combined({name: next(rule(observed)) for name, observed in clusters.items()})

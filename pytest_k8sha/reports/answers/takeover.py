@@ -15,6 +15,7 @@ from pytest_k8sha.whatif.selection import STANDBY_CREDENTIALS, STANDBY_REHEARSAL
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import ReportModel
+    from pytest_k8sha.reports.recovery.entry import DataEntry
 
 _CLUSTER_LOSS = "FLT-LOS-001"
 _REAL_FAILOVERS = ("FLT-LOS-", "FLT-PTH-", "FLT-DAT-001", "FLT-FNC-", "FLT-ERR-", "FLT-FED-003")
@@ -84,12 +85,32 @@ def _rehearsed(observed: RunObservations, standbys: list[StandbyView]) -> Iterat
     passed = sum(standby.counts[Verdict.PASSED] for standby in standbys)
     workloads = plural(passed, "workload is", "workloads are")
     names = listed(sorted(clusters), 2)
-    fact = f"{workloads} admitted and scheduled on {names}; DNS and the contents of volumes were not compared"
+    scheduled = f"{workloads} admitted and scheduled on {names}"
+
+    # A replica that has stopped replicating still has ready pods.
+    databases = {entry.name for entry in _databases(observed) if entry.cluster in clusters}
+    if databases:
+        fact = (
+            f"{scheduled}, but the replication of {listed(sorted(databases), 2)} was not measured"
+        )
+        yield not_known(fact, Basis.REHEARSED)
+
+    fact = f"{scheduled}; DNS and the contents of volumes were not compared"
     yield RunAnswer(ShortAnswer.YES, fact, Basis.REHEARSED)
+
+
+def _databases(observed: RunObservations) -> list[DataEntry]:
+    return [entry for entry in observed.data if entry.point.content == "database"]
 
 
 def _without_standby(observed: RunObservations, model: ReportModel) -> RunAnswer:
     if not model.has_several_clusters:
+        # A database with several claims may have a standby in the same cluster.
+        databases = {entry.name for entry in _databases(observed) if len(entry.point.parts) > 1}
+        if databases and not observed.was_evaluated(*_DATABASES):
+            names = listed(sorted(databases), 2)
+            return not_known(f"only one cluster was checked, and no failover of {names} was tested")
+
         return RunAnswer(ShortAnswer.NOT_APPLICABLE, "only one cluster was checked")
 
     results = observed.results_of(STANDBY_REHEARSAL)

@@ -312,6 +312,25 @@ def test_a_standby_that_is_scheduled_without_its_data_gets_no_yes(run_with):
     assert missing["seen"] in answer.fact
 
 
+def test_a_standby_with_a_database_gets_a_yes_only_from_a_measured_failover(run_with):
+    replica = samples.coverage(samples.database(), cluster="west")
+
+    rehearsed = answers_of(run_with(replica))[TAKEOVER]
+    measured = answers_of(run_with(replica, result("passed", "FLT-LOS-001")))[TAKEOVER]
+
+    assert (rehearsed.short, measured.short) == (NOT_KNOWN, YES)
+    assert "shop/pg" in rehearsed.fact
+
+
+@pytest.mark.parametrize(
+    ("claims", "expected"), [("pg-1, pg-2", NOT_KNOWN), ("pg-1", NOT_APPLICABLE)]
+)
+def test_takeover_applies_to_one_cluster_whose_database_has_replicas(run_with, claims, expected):
+    model = run_with(samples.coverage(samples.database(claims=claims)), without=["west"])
+
+    assert answers_of(model)[TAKEOVER].short is expected
+
+
 def test_a_standby_that_was_only_inferred_gets_no_yes(run_with):
     assert answers_of(run_with(standby(is_declared=False)))[TAKEOVER].short is NOT_KNOWN
 
