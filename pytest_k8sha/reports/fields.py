@@ -76,7 +76,7 @@ def read(cls: type[T], data: Any) -> T:
 
 
 def deduplicated(annotation: Any) -> Reader:
-    """Returns a reader that builds equal values once. Use it only for an immutable type.
+    """Returns a reader that builds equal values once. Use it only for values that are never modified.
 
     Many findings name the same object, and the clusters of a fleet have many equal findings.
     """

@@ -59,6 +59,8 @@ def severity_rank(severity: str) -> int:
 
 
 _ObjectRef = Annotated[ObjectRef, deduplicated(ObjectRef)]
+_Diagnostic = Annotated[Any, deduplicated(Any)]
+"""A section of diagnostics. The failed checks of a cluster often have the same ones."""
 _Mapping = Annotated[dict[str, Any], Else()]
 _Severity = Annotated[
     str, lambda value: str(value).lower() if str(value).lower() in SEVERITIES else ""
@@ -176,7 +178,7 @@ class Earlier:
     run: str
 
 
-@dataclass(slots=True, weakref_slot=True)
+@dataclass
 class Result:
     """The result of one test on one cluster. ``duration`` is in seconds, and ``started`` is ISO 8601."""
 
@@ -200,7 +202,7 @@ class Result:
     ] = ()
     subjects: Counts = field(default_factory=dict)
     measures: Annotated[tuple[Measure, ...], _measures, Else(())] = ()
-    diagnostics: Annotated[dict[str, Any], Else({})] = field(default_factory=dict)
+    diagnostics: Annotated[dict[str, _Diagnostic], Else({})] = field(default_factory=dict)
     tables: Annotated[dict[str, Annotated[list[_Mapping], Else()]], Else({})] = field(
         default_factory=dict
     )

@@ -37,6 +37,8 @@ def test_a_record_has_the_same_results():
 
 def test_a_store_has_the_same_open_problems():
     earlier = earlier_answer("history")["open"]
+    for problem in earlier:
+        del problem["title"]  # it is not stored, and each release can reword it
 
     assert earlier
     assert not [*lost(earlier, asked("history", "store")["open"])]

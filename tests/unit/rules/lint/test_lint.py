@@ -74,7 +74,7 @@ CASES = {
     "AVL-PDB-002": ("ledger.yaml", "minAvailable: 2", "minAvailable: 100%", 23, set()),
     "AVL-SEL-001": ("web.yaml", "selector: {app: web}", "selector: {app: wbe}", 45, set()),
     "AVL-SEL-002": ("web.yaml", "port: {name: http}", "port: {name: https}", 81, set()),
-    "AVL-SEL-003": ("ledger.yaml", "app: ledger", "app: web", 33, {"AVL-PDB-001"}),
+    "AVL-SEL-003": ("ledger.yaml", "app: ledger", "app: web", 33, {"AVL-PDB-001", "AVL-SEL-001"}),
     "AVL-STS-001": ("ledger.yaml", "clusterIP: None", "type: ClusterIP", 31, set()),
     "AVL-HPA-001": ("web.yaml", "Deployment, name: web}", "Deployment, name: wbe}", 61, set()),
     "AVL-HPA-003": ("web.yaml", "WindowSeconds: 300", "WindowSeconds: 0", 65, set()),

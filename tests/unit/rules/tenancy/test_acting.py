@@ -55,7 +55,7 @@ class Runner:
         return uncached(SimpleNamespace(resource=self.resource)).snapshot
 
     def resource(self, *_: Any) -> Any:
-        return SimpleNamespace(list=lambda **_: [])
+        return SimpleNamespace(list=lambda *_, **__: [])
 
     def request(self, *_: Any, **__: Any) -> Any:
         return {"status": {"allowed": False}}

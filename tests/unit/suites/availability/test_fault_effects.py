@@ -154,7 +154,9 @@ def test_cloud_dns_needs_no_pod(version: str, cloud: bool) -> None:
     objects: dict[str, list[Any]] = {"Service": [service()], "Node": nodes(), "Pod": []}
     cluster: Any = SimpleNamespace(
         capabilities=SimpleNamespace(version=version),
-        snapshot=SimpleNamespace(current=lambda _, kind: objects[kind]),
+        snapshot=SimpleNamespace(
+            current=lambda _, kind: objects[kind], derived=lambda *_: SimpleNamespace(workloads=[])
+        ),
         resource=lambda _, kind: SimpleNamespace(list=lambda *_, **__: objects[kind]),
     )
     judge = Judge()
