@@ -42,12 +42,10 @@ def codes(*objects: Object) -> list[str]:
         SimpleNamespace(group=o["apiVersion"].partition("/")[0], kind=o["kind"], api_version="")
         for o in objects
     ]
-    cluster: Any = SimpleNamespace(
-        kinds=kinds,
-        resource=lambda _, kind: SimpleNamespace(
-            list=lambda: [o for o in objects if o["kind"] == kind]
-        ),
+    snapshot = SimpleNamespace(
+        read_only=True, compressed=lambda _, kind: [o for o in objects if o["kind"] == kind]
     )
+    cluster: Any = SimpleNamespace(kinds=kinds, snapshot=snapshot)
     judge = Judge()
     check_status(cluster, judge)
     assert judge.conclude()[0] in {Verdict.PASSED, Verdict.FAILED}

@@ -155,7 +155,8 @@ def test_cloud_dns_needs_no_pod(version: str, cloud: bool) -> None:
     cluster: Any = SimpleNamespace(
         capabilities=SimpleNamespace(version=version),
         snapshot=SimpleNamespace(
-            current=lambda _, kind: objects[kind], derived=lambda *_: SimpleNamespace(workloads=[])
+            current=lambda _, kind: objects[kind],
+            derived=lambda *_, **__: SimpleNamespace(workloads=[]),
         ),
         resource=lambda _, kind: SimpleNamespace(list=lambda *_, **__: objects[kind]),
     )
