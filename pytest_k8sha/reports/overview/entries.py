@@ -127,7 +127,7 @@ class Entries:
             return []
         if warnings:
             text = f"fix: {problem.fix.summary} {warnings[0]}."
-            return wrap(text, _INDENT, limit=3, suffix=f" Patch: {fix_command}")
+            return wrap(text, _INDENT, limit=REMEDY_ROWS, suffix=f" Patch: {fix_command}")
 
         target = Target.of(self.model, problem.cluster)
         shown_commands = [_INDENT + target.command(change) for change in problem.fix.changes]

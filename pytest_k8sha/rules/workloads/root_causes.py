@@ -30,7 +30,8 @@ def shared_node(name: str) -> RootCause:
     return RootCause(
         "replicas-share-node",
         f"Node {name} runs all replicas of several workloads, which stop when it fails",
-        f"move one pod of each: run `{cordon}`, delete the pod, and uncordon the node once the new pod exists",
+        f"add a node unless another one has room. Then run `{cordon}`, delete one pod of one workload at a time, "
+        "wait until its replacement is ready, and finally uncordon the node",
         ObjectRef("Node", name),
     )
 

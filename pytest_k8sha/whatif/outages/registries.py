@@ -83,6 +83,8 @@ class Registries:
             observation,
             remedy=remedies.for_workload(workload, remedy),
             code=f"restart-needs-registry:{registry}",
+            title=f"{{object}} {{has|have}} containers that cannot restart while {registry} is down, such as those "
+            f"of {workload}",
         )
 
     @cached_property

@@ -164,7 +164,7 @@ def test_without_a_copy_the_other_results_and_unrehearsed_patches_are_shown(home
     assert done.code == 1, done.stderr
     assert all(text in done.stdout for text in ("shop/api", "were not rehearsed")), done.stdout
     assert re.search(r"patches \(\d+ not rehearsed\)", done.stdout), done.stdout
-    assert "Simulated on a copy" not in done.stdout
+    assert "(rehearsed on a copy)" not in done.stdout
 
 
 def test_without_programs_only_the_requested_rehearsals_are_inconclusive(home, tmp_path):

@@ -9,6 +9,7 @@ import pytest
 from pytest_k8sha.core.finding import RootCause
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.reports.fixes import fix_plan, fix_text
+from pytest_k8sha.reports.overview.affected import affected_names
 from pytest_k8sha.reports.problems import first_entries, object_problems, problems, todo_list
 from tests.unit.cli.test_problem_commands import scale
 from tests.unit.reports.test_problems import failed, finding
@@ -223,3 +224,14 @@ def test_the_root_causes_of_a_fleet_are_found_for_each_cluster_in_linear_time():
 
     assert os.times().user - halfway < 4 * (halfway - started)
     assert len(entry.problems) == 200
+
+
+def test_the_affected_objects_start_with_the_dns_and_mark_an_entry_point():
+    cause = root("replicas-share-node", "Node", "a")
+    dns = finding("Service kube-system/kube-dns", "too-few-nodes:1", caused_by=cause)
+    web = of(WEB, "replicas-colocated", "entry-point", caused_by=cause)
+    model = model_of(failed("AVL-DNS-001", dns), failed("AVL-WIF-002", web))
+
+    (entry,) = todo_list(problems(model))
+
+    assert affected_names(entry) == "the cluster DNS and shop/web (entry point)"

@@ -209,3 +209,13 @@ def test_a_rejected_pod_fails_unless_a_webhook_may_change_it(hooks):
     start = Start(pod, Replacement(pod.replica.pod, webhooks=hooks), Cause("rejected", "denied"))
 
     assert Verdicts(source).of(start).verdict == ("not evaluated" if hooks else "failed")
+
+
+def test_the_title_of_a_needless_pull_names_the_registry_and_the_workload():
+    inventory = Source(snapshot(*pulling("registry.example/app:1.2.3"))).inventory
+
+    (outage,) = Registries(inventory, ROUTED, ()).outages(running(inventory, ()))
+
+    (finding,) = outage.findings
+    assert "registry.example" in finding.title
+    assert WEB in finding.title

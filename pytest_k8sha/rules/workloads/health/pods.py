@@ -6,13 +6,20 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.verbs import failures
+from pytest_k8sha.clusters.verbs.pods import REVISION
 from pytest_k8sha.core.commands import command
 from pytest_k8sha.core.durations import DAY, WEEK
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes import pod_resources
 from pytest_k8sha.core.kubernetes.conditions import condition, conditions_of, is_ready
 from pytest_k8sha.core.kubernetes.containers import all_containers
-from pytest_k8sha.core.kubernetes.objects import group_of, is_being_deleted, name_of, value_at
+from pytest_k8sha.core.kubernetes.objects import (
+    annotations_of,
+    group_of,
+    is_being_deleted,
+    name_of,
+    value_at,
+)
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_status import (
     CANNOT_START,
@@ -155,6 +162,8 @@ def _of_restarts(state: ClusterState, pod: Object, container: Object) -> Iterato
     text = f"container {container['name']} was restarted {restarts} times"
     if last:
         text += f", last after {identifier(last.get('reason'))} (exit code {last.get('exitCode')})"
+    if _blocks_rollout(state, pod):
+        text += "; the rollout waits for this new pod"
 
     # The restarts themselves show that it has lasted.
     grace = 0.0 if is_frequent and state.age(pod, ended) < DAY else NEVER
@@ -170,6 +179,20 @@ def _of_restarts(state: ClusterState, pod: Object, container: Object) -> Iterato
         is_explained=bool(probe),
         may_be_overload=not probe and _may_lack_node_resources(pod, container, last),
     )
+
+
+def _blocks_rollout(state: ClusterState, pod: Object) -> bool:
+    """Whether an unready pod has the newest revision of a Deployment that still runs pods of an earlier one."""
+    owners = {owner["kind"]: owner for owner in state.owners(pod)}
+    deployment = owners.get("Deployment")
+    replica_set = owners.get("ReplicaSet")
+    if is_ready(pod) or not (deployment and replica_set):
+        return False
+
+    status = deployment.get("status") or {}
+    has_old_pods = status.get("replicas", 0) > status.get("updatedReplicas", 0)
+    revision = annotations_of(deployment).get(REVISION)
+    return bool(has_old_pods and revision and revision == annotations_of(replica_set).get(REVISION))
 
 
 def _spec_of(pod: Object, container: Object) -> Object:

@@ -37,6 +37,12 @@ _REMOVE_ACCESS = (
     "the pod first: unless it is exempt, Pod Security rejects its replacement."
 )
 
+_ENABLED_SINCE = 23
+"""The first minor release in which Pod Security Admission is on by default."""
+_UPGRADE_FIRST = (
+    f"upgrade Kubernetes first: before 1.{_ENABLED_SINCE}, the labels have no effect by default"
+)
+
 MAX_VERSION_LAG = 3
 """A pinned version that is this many minor releases behind the cluster misses the restrictions added since."""
 
@@ -96,6 +102,10 @@ def judge_labels(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
             remedy = decision(cluster, namespace, levels) or next_step(
                 cluster, namespace, levels, workload
             )
+            if 0 < minor < _ENABLED_SINCE:
+                fixes = {}
+                remedy = _UPGRADE_FIRST
+
             title = _title(labels, minimums["enforce"], workload, access)
             agent = _privileged_agent(cluster, namespace, labels)
 

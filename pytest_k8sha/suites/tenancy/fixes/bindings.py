@@ -172,6 +172,10 @@ class BindingFixes:
             action = f"Remove {names} from {name}" if kept else f"Delete {name}"
             sentences.append(f"{action}; {names} will lose {role['kind']} {name_of(role)} {scope}")
 
+            # A person or a pipeline may have no other binding for its own namespaces.
+            if not namespace and any(owners(self._tenants, subject) for subject in removed):
+                sentences.append("First grant what is still needed with RoleBindings")
+
         # A narrower role affects everybody who keeps the binding.
         narrowing = None
         if kept and set(kept) <= set(may_lose):

@@ -387,8 +387,8 @@ def _remedy(
         )
 
     return (
-        f"move the workload that runs as {persona.account} to a platform namespace: whoever can create a pod in "
-        f"{persona.namespace} has its permissions. Only if it does not need those, {revoke}"
+        f"whoever can create a pod in {persona.namespace} has the permissions of {persona.account}. If its workload "
+        f"needs them, install it in a platform namespace, or accept this. Otherwise {revoke}"
     )
 
 

@@ -83,8 +83,8 @@ def remedy(reason: str) -> str:
         )
 
     return (
-        f'remove the rule from {role}, or {grant["subject"]} "{grant["who"]}" from {grant["binding"]} '
-        f'"{grant["name"]}"; check first that no workload needs it: a changed role affects all its bindings'
+        f"remove only these permissions from {role}, unless one of its subjects uses them. Or remove "
+        f'{grant["subject"]} "{grant["who"]}" from {grant["binding"]} "{grant["name"]}", if it does not need the role'
     )
 
 

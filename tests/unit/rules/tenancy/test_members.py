@@ -117,7 +117,7 @@ def test_the_remedy_names_the_role_that_a_rule_is_aggregated_from() -> None:
     (https://kubernetes.io/docs/reference/access-authn-authz/rbac/#aggregated-clusterroles)."""
     reason = explained(Pair("escalate", "rbac.authorization.k8s.io", "roles"))
     assert 'aggregates from ClusterRole "team-roles"' in reason
-    assert 'remove the rule from ClusterRole "team-roles"' in permission_findings.remedy(reason)
+    assert 'from ClusterRole "team-roles"' in permission_findings.remedy(reason)
     assert permission_findings.usual_in(["acme"], reason) == ""
 
 

@@ -215,3 +215,28 @@ def test_the_restarts_of_a_sidecar_count_for_a_stateful_set_unlike_those_of_an_i
     (finding,) = stateful_sets.health(inventory, [])
 
     assert finding.is_failed is is_failed
+
+
+@pytest.mark.parametrize(
+    ("revision", "updated", "is_blocked"), [("2", 1, True), ("1", 1, False), ("2", 2, False)]
+)
+def test_a_crashing_pod_blocks_a_rollout_if_it_is_to_replace_old_pods(
+    revision, updated, is_blocked
+):
+    key = "deployment.kubernetes.io/revision"
+    counts = {"replicas": 2, "updatedReplicas": updated}
+    deployment = make("apps/v1/Deployment", status=counts, annotations={key: "2"})
+    replica_set = make("apps/v1/ReplicaSet", owner=deployment, annotations={key: revision})
+
+    container = {
+        "name": "app",
+        "restartCount": 5,
+        "state": {"waiting": {"reason": "CrashLoopBackOff"}},
+        "lastState": {"terminated": {"reason": "Error", "exitCode": 1, "finishedAt": ago(60)}},
+    }
+    spec = {"nodeName": "n", "containers": [{"name": "app"}]}
+    pod = make("v1/Pod", spec=spec, status={"containerStatuses": [container]}, owner=replica_set)
+
+    (finding,) = judged(deployment, replica_set, pod)
+
+    assert ("rollout" in finding.seen) is is_blocked

@@ -615,4 +615,4 @@ def test_the_remedy_warns_of_pods_that_run_as_the_account(runs_as):
 
     [finding] = [finding for finding in judge.findings if finding.is_failed]
 
-    assert ("move the workload" in finding.remedy) is (runs_as == "ci-deployer")
+    assert ("platform namespace" in finding.remedy) is (runs_as == "ci-deployer")

@@ -59,3 +59,14 @@ def test_the_right_labels_do_not_pass_if_pods_cannot_be_listed():
     cluster.snapshot.current = refuse_pods
 
     assert judged(cluster).conclude()[0] is Verdict.INCONCLUSIVE
+
+
+@pytest.mark.parametrize(("version", "has_patch"), [("v1.22.17", False), ("v1.23.0", True)])
+def test_labels_are_not_patched_on_a_release_that_ignores_them(version, has_patch):
+    cluster = labeled_cluster(is_privileged=False, phase="Running")
+    cluster.capabilities.version = version
+    del cluster.snapshot.namespace("bank")["metadata"]["labels"][PREFIX + "warn"]
+
+    (finding,) = (f for f in judged(cluster).findings if f.verdict is Verdict.FAILED)
+
+    assert bool(finding.fix) is has_patch
