@@ -38,6 +38,7 @@ _DRY_RUNS = {
 }
 """A tenant that can do one of these things can remove what keeps it apart."""
 _USE_A_COPY = "it needs the copy that `k8sha check` and `k8sha nightly --whatif` start"
+DEPENDS_ON = ("TEN-",)
 
 
 def candidates(observed: RunObservations) -> Iterator[RunAnswer]:
@@ -82,11 +83,16 @@ def _untried(observed: RunObservations) -> Iterator[RunAnswer]:
 
     for check, action in _DRY_RUNS.items():
         for result in observed.results_of(check):
-            # A copy shows that RBAC denies the requests, even where it cannot rule out other authorizers.
-            was_denied = bool(result.subjects.get(Verdict.PASSED))
-            if result.reason_code is ReasonCode.NEEDS_WRITE_ACCESS and not was_denied:
-                reason = result.reason if result.on_copy else _USE_A_COPY
-                yield not_known(f"whether a tenant can {action} was not checked: {reason}")
+            if result.reason_code is not ReasonCode.NEEDS_WRITE_ACCESS:
+                continue
+
+            # Another authorizer or a proxy may allow what the RBAC of a copy denies.
+            if result.subjects.get(Verdict.PASSED):
+                fact = f"no tenant can {action} on the copy, but {check} {result.reason}"
+                yield not_known(fact, Basis.REHEARSED)
+
+            reason = result.reason if result.on_copy else _USE_A_COPY
+            yield not_known(f"whether a tenant can {action} was not checked: {reason}")
 
 
 def _without_neighbours(observed: RunObservations) -> Iterator[RunAnswer]:

@@ -17,6 +17,7 @@ from pytest_k8sha.reports.answers.model import (
     not_known,
 )
 from pytest_k8sha.reports.answers.observations import RunObservations, undecided
+from pytest_k8sha.reports.answers.skipped_checks import skipped_checks
 from pytest_k8sha.reports.labels import listed, plural
 from pytest_k8sha.reports.overview import releases
 from pytest_k8sha.reports.problems import Consequence, Problem
@@ -41,6 +42,13 @@ _RULES = {
     RunQuestion.SURVIVAL: survival.candidates,
     RunQuestion.DATA: data.candidates,
 }
+_DEPENDS_ON = {
+    RunQuestion.ISOLATION: isolation.DEPENDS_ON,
+    RunQuestion.SURVIVAL: survival.DEPENDS_ON,
+    RunQuestion.TAKEOVER: takeover.DEPENDS_ON,
+    RunQuestion.DATA: data.DEPENDS_ON,
+}
+"""The ids, or their prefixes, of the checks that can prevent a yes."""
 
 
 def run_answers(
@@ -57,6 +65,7 @@ def run_answers(
     ranked = _of_single_objects(problems)
     clusters = _by_cluster(model, ranked)
     gap = next(_gaps(model), "")
+    skipped = skipped_checks(model)
 
     # A drill or a user's own test does not say which question it is about.
     own_causes = {FAILED_DRILL.name, FAILED_TEST.name}
@@ -77,6 +86,10 @@ def run_answers(
             answer = not_known(gap)
         if failed_tests and answer.short is ShortAnswer.YES:
             answer = not_known(f"its checks passed, but {listed(failed_tests, 2)} failed")
+
+        missing = [check for check in skipped if check.startswith(_DEPENDS_ON[question])]
+        if missing and answer.short is ShortAnswer.YES:
+            answer = not_known(f"it depends on {listed(missing, 2)}, which the run skipped")
 
         has_no_data = question is RunQuestion.DATA and answer.short is ShortAnswer.NOT_APPLICABLE
         if model.selection and (answer.short is ShortAnswer.YES or has_no_data):

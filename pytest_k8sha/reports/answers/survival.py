@@ -50,6 +50,7 @@ _NOT_ON_A_COPY = (
 _CLUSTER_WIDE_CODES = ("control-plane", "too-few-nodes")
 """The graver one is first."""
 _CONTROL_PLANE = str(ObjectRef.for_name("control plane"))
+DEPENDS_ON = (_ZONES, _NODES, _LOAD, *_REAL_LOSSES, *_PLACEMENT, *_NOT_ON_A_COPY, "AVL-RUN-001")
 
 
 def candidates(observed: RunObservations) -> Iterator[RunAnswer]:

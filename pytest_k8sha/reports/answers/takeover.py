@@ -30,6 +30,8 @@ _DATABASES = (
 )
 """The replica of a database is a standby too. Its failure decides, but its success says nothing about a cluster."""
 _DECIDING = (*_REAL_FAILOVERS, *_DATABASES, STANDBY_REHEARSAL, STANDBY_CREDENTIALS)
+_STANDBY_SUFFIXES = ("-replica", "-replicas", "-standby", "-secondary", "-slave", "-read")
+DEPENDS_ON = (*_DECIDING, "FLT-", "AVL-RUN-001", "RST-COV-001")
 
 
 def candidates(observed: RunObservations, model: ReportModel) -> Iterator[RunAnswer]:
@@ -103,12 +105,20 @@ def _databases(observed: RunObservations) -> list[DataEntry]:
     return [entry for entry in observed.data if entry.point.content == "database"]
 
 
+def _may_have_standby(database: DataEntry) -> bool:
+    """Whether a database has several claims, or is named like the standby of another workload."""
+    return len(database.point.parts) > 1 or database.name.endswith(_STANDBY_SUFFIXES)
+
+
 def _without_standby(observed: RunObservations, model: ReportModel) -> RunAnswer:
     if not model.has_several_clusters:
-        # A database with several claims may have a standby in the same cluster.
-        databases = {entry.name for entry in _databases(observed) if len(entry.point.parts) > 1}
-        if databases and not observed.was_evaluated(*_DATABASES):
-            names = listed(sorted(databases), 2)
+        databases = {entry.name for entry in _databases(observed) if _may_have_standby(entry)}
+        names = listed(sorted(databases), 2)
+        if databases and observed.was_evaluated(*_DATABASES):
+            return not_known(
+                f"no check of the replicas of {names} failed, but only one cluster was checked"
+            )
+        if databases:
             return not_known(f"only one cluster was checked, and no failover of {names} was tested")
 
         return RunAnswer(ShortAnswer.NOT_APPLICABLE, "only one cluster was checked")

@@ -10,6 +10,8 @@ from dataclasses import replace
 import pytest
 
 from pytest_k8sha import reports
+from pytest_k8sha.cli.checks.check_selection import select
+from pytest_k8sha.cli.checks.pytest_process import command_line
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.reports import html
 from pytest_k8sha.reports.answers.model import Basis, RunQuestion, ShortAnswer
@@ -179,11 +181,31 @@ def test_leaving_out_a_check_of_permissions_gives_no_yes(run_with, check):
     assert answers_of(run_with(without=[check]))[ISOLATION].short is NOT_KNOWN
 
 
-@pytest.mark.parametrize(("subjects", "expected"), [({}, NOT_KNOWN), ({"passed": 2}, YES)])
-def test_isolation_needs_dry_runs_that_were_denied_at_least_on_a_copy(run_with, subjects, expected):
+@pytest.mark.parametrize("subjects", [{}, {"passed": 2}])
+def test_isolation_needs_dry_runs_whose_denial_holds_for_the_cluster(run_with, subjects):
     dry_run = result("not evaluated", "TEN-NSP-001", reason_code="needs-write-access")
 
-    assert answers_of(run_with(dry_run | {"subjects": subjects}))[ISOLATION].short is expected
+    assert answers_of(run_with(dry_run | {"subjects": subjects}))[ISOLATION].short is NOT_KNOWN
+
+
+@pytest.mark.parametrize(
+    ("skip", "affected"),
+    [
+        ("AVL-STO", [SURVIVAL]),
+        ("TEN-HIJ-001", [ISOLATION]),
+        ("FLT-LBS", [TAKEOVER]),
+        ("RST-VEL", [DATA]),
+        ("AVL-PRB", []),
+        pytest.param("TEN-NET-015", [], id="has-results-anyway"),
+    ],
+)
+def test_a_skipped_check_costs_the_answers_that_depend_on_it(run_with, tmp_path, skip, affected):
+    model = run_with()
+    model.runs[0].argv = command_line(tmp_path, select([], skip=[skip]))
+
+    shorts = {question: answer.short for question, answer in answers_of(model).items()}
+
+    assert shorts == dict.fromkeys(RunQuestion, YES) | dict.fromkeys(affected, NOT_KNOWN)
 
 
 def test_a_tenant_that_is_privileged_on_purpose_gets_no_yes(run_with):
@@ -329,6 +351,14 @@ def test_takeover_applies_to_one_cluster_whose_database_has_replicas(run_with, c
     model = run_with(samples.coverage(samples.database(claims=claims)), without=["west"])
 
     assert answers_of(model)[TAKEOVER].short is expected
+
+
+@pytest.mark.parametrize("verdict", ["passed", "not evaluated"])
+def test_takeover_applies_to_a_database_standby_with_its_own_workload(run_with, verdict):
+    replica = samples.database(data="StatefulSet shop/pg-standby", claims="pg-2")
+    model = run_with(samples.coverage(replica), result(verdict, "AVL-DBS-001"), without=["west"])
+
+    assert answers_of(model)[TAKEOVER].short is NOT_KNOWN
 
 
 def test_a_standby_that_was_only_inferred_gets_no_yes(run_with):
