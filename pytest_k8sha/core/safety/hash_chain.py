@@ -298,7 +298,8 @@ def salt() -> str:
 def raw_lines(path: Path) -> Iterator[bytes]:
     """The lines of a record, unparsed. Raises `UsageError` when the file cannot be read or a line is too long."""
     try:
-        with path.open("rb") as file:
+        # Many lines are longer than the default buffer.
+        with path.open("rb", buffering=256 * 1024) as file:
             yield from limits.lines(file, path)
     except OSError as error:
         raise UsageError(f"the record cannot be read: {error.strerror}", value=str(path)) from error

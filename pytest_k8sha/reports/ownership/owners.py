@@ -122,7 +122,8 @@ class Owners:
         for index, finding in enumerate(findings):
             if finding.verdict is Verdict.FAILED:
                 namespace, team = self.locate(finding, suite)
-                assigned[index] = replace(finding, namespace=namespace, team=team)
+                if (namespace, team) != (finding.namespace, finding.team):
+                    assigned[index] = replace(finding, namespace=namespace, team=team)
         return tuple(assigned)
 
 

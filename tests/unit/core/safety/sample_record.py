@@ -17,5 +17,5 @@ ANCHOR = (json.loads(LINES[-1])["hash"], len(LINES))
 
 
 def problems(lines: list[bytes], *anchor: Any) -> list[str]:
-    in_memory: Any = SimpleNamespace(open=lambda _: io.BytesIO(b"".join(lines)))
+    in_memory: Any = SimpleNamespace(open=lambda _, **_options: io.BytesIO(b"".join(lines)))
     return [str(problem) for problem in hash_chain.verify(in_memory, *anchor).problems]
