@@ -18,7 +18,7 @@ from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.kubernetes.storage import claim_of
 from pytest_k8sha.rules.workloads import root_causes
-from pytest_k8sha.rules.workloads.admission import admission_requests
+from pytest_k8sha.rules.workloads.admission import admission_requests, match_conditions
 from pytest_k8sha.rules.workloads.pod_specs import pod_references
 from pytest_k8sha.rules.workloads.restarts.placement import DEFAULT_SCHEDULERS
 from pytest_k8sha.whatif import stateful_sets
@@ -135,8 +135,12 @@ class Admission:
             "metadata": {"name": replica.namespace}
         }
         request = admission_requests.to_create(pod, namespace)
+        requests = [request]
+        if not replica.template.get("nodeName"):
+            requests.append(admission_requests.to_bind(namespace))
+
         for webhook in self._webhooks:
-            matches = request.matched_by(webhook.configuration)
+            matches = match_conditions.any_of(r.matched_by(webhook.configuration) for r in requests)
             if matches is not False:
                 result.webhooks.append(webhook if matches else Webhook(webhook.configuration, None))
 

@@ -60,6 +60,10 @@ REMEDIES = {
     "with a namespaceSelector",
 }
 """The remedy for the code of each cause."""
+_SEPARATE_MEMBERS = (
+    "if the members replicate their data, take a backup, require a spread over zones, and add or rebuild members in "
+    "other zones, one at a time. If they do not, use a regional storage class. Deleting a claim can delete its data"
+)
 
 
 class _Problem(NamedTuple):
@@ -248,10 +252,15 @@ def _workload_problem(
         remedy = _move_members(effect, outcome.scenario)
         return problem._replace(remedy=remedy, variant="uneven-volumes")
 
+    has_members = effect.stateful and effect.before > 1
+    if code == "volume-topology" and has_members:
+        problem = problem._replace(remedy=_SEPARATE_MEMBERS)
+
     if code == "control-plane":
         return problem._replace(remedy=outcome.control_plane_remedy)
     if effect.cause and effect.cause.code == code:
-        return problem._replace(remedy=effect.cause.remedy, caused_by=effect.cause.root)
+        remedy = effect.cause.remedy or problem.remedy
+        return problem._replace(remedy=remedy, caused_by=effect.cause.root)
     return problem
 
 

@@ -5,14 +5,13 @@ The fixtures are set up for the source. For the call, ``cluster`` and ``tenants`
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Generator
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from pytest_k8sha.core.errors import LOG, K8shaError, NotEvaluated
-from pytest_k8sha.core.model import Impact, ObjectRef
+from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.reason_code import MissingPrerequisite, ReasonCode
 from pytest_k8sha.plugin.collection.requirements import copy_not_requested, is_nightly
 from pytest_k8sha.plugin.item_state import Case, case_of
@@ -25,8 +24,6 @@ if TYPE_CHECKING:
 
 HAS_COPY = pytest.StashKey[bool]()
 """Set on the item of a check that the copy of its cluster can answer."""
-_ACCESS_CHECKS = ("TEN-ACC-001", "TEN-ACC-002", "TEN-ACC-009")
-"""The read-only checks that report bindings beyond a tenant's own namespaces."""
 
 
 def uses_copy(session: Session, case: Case) -> bool:
@@ -57,8 +54,6 @@ class DryRunChecks:
         self.session = session
         self._copy: Cluster | None = None
         self._start_errors: dict[str, K8shaError] = {}
-        self._reported: defaultdict[str, dict[ObjectRef, str]] = defaultdict(dict)
-        """For each cluster, the bindings that one of `_ACCESS_CHECKS` has reported."""
 
     def pytest_collection_finish(self, session: pytest.Session) -> None:
         """Marks the checks of the clusters that get a copy anyway."""
@@ -78,10 +73,7 @@ class DryRunChecks:
         __tracebackhide__ = True
         case = case_of(pyfuncitem)
         if case is None or not case.uses_copy:
-            result = yield
-            if case and _bundled_id(case) in _ACCESS_CHECKS:
-                self._note_bindings(case)
-            return result
+            return (yield)
 
         try:
             evaluation = self._redirect(case, pyfuncitem.funcargs)
@@ -102,15 +94,6 @@ class DryRunChecks:
             raise _undecided(evaluation.doubts[0])
         return result
 
-    def _note_bindings(self, case: Case) -> None:
-        from pytest_k8sha.rules.tenancy.permissions.grants import grant_of
-
-        for finding in case.judge.findings:
-            is_problem = finding.is_failed and not finding.suggestion
-            grant = grant_of(finding) if is_problem else ()
-            if grant:
-                self._reported[case.cluster].setdefault(grant[0], _bundled_id(case))
-
     def _redirect(self, case: Case, arguments: dict[str, Any]) -> DryRunEvaluation:
         """Points the arguments of a check to the copy, and starts to watch its requests."""
         from pytest_k8sha.suites.twin.dry_run_copy import tenant_on
@@ -121,8 +104,7 @@ class DryRunChecks:
         arguments["cluster"] = copy
         arguments["tenants"] = [tenant_on(copy, tenant) for tenant in tenants]
 
-        reported = self._reported[case.cluster]
-        evaluation = DryRunEvaluation(copy, _bundled_id(case), case.judge, tenants, reported)
+        evaluation = DryRunEvaluation(copy, _bundled_id(case), case.judge, tenants)
         evaluation.start()
         return evaluation
 

@@ -32,7 +32,7 @@ _FACTS = {
     DataState.OVERDUE: "there is no recent backup of {}",
     DataState.EXCEEDS_RPO: "the last backup of {} is older than the RPO",
 }
-DEPENDS_ON = ("RST-", "AVL-CFG-002", "AVL-DBS-004", "AVL-VOL-002")
+DEPENDS_ON = ("RST-", "AVL-CFG-001", "AVL-DBS-004", "AVL-VOL-002")
 
 
 def candidates(observed: RunObservations) -> Iterator[RunAnswer]:

@@ -50,7 +50,7 @@ class RunObservations:
         """Returns the problems of databases with a member that does not run now."""
         return [p for p in self.problems_of("AVL-RUN-") if p.purpose is Purpose.DATABASE]
 
-    def measured(self, check: str, name: str) -> float | None:
+    def measured(self, check: str, name: str) -> float | str | None:
         """Returns the value of a measure of a check. None if it was not recorded."""
         measures = [measure for result in self.results_of(check) for measure in result.measures]
         return next((measure.value for measure in measures if measure.name == name), None)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.grouping import grouped
@@ -81,12 +81,16 @@ def recovery_table(model: ReportModel) -> RecoveryTable:
     results = [result for result in model.results if result.check == CHECK]
     results.sort(key=lambda result: result.started)
 
+    misplaced = set(_workloads_with_data_outside_claims(model))
+
     # Runs with different filters can have the same data. The newest counts.
     entries: dict[tuple[str, str, str], DataEntry] = {}
     for result in results:
         uid = _cluster_uid(model, result)
         for entry in _entries(result, _restores_of_cluster(model, result, uid)):
-            entries[result.cluster, uid, entry.point.parts[0]] = entry
+            key = result.cluster, uid, entry.point.parts[0]
+            is_misplaced = (result.cluster, entry.point.workload) in misplaced
+            entries[key] = _with_unknown_backup(entry) if is_misplaced else entry
 
     unread = {result.cluster for result in results if _is_unread(result)}
     if results:
@@ -95,6 +99,28 @@ def recovery_table(model: ReportModel) -> RecoveryTable:
 
     ranked = sorted(entries.values(), key=lambda entry: entry.rank)
     return RecoveryTable(ranked, sorted(unread), model.has_several_clusters)
+
+
+def _workloads_with_data_outside_claims(model: ReportModel) -> Iterator[tuple[str, str]]:
+    """Yields the cluster and the name of each workload whose data directory is certainly not on its claim."""
+    for result in model.results:
+        if result.check != "AVL-CFG-001":
+            continue
+
+        for finding in result.with_verdict(Verdict.FAILED):
+            # One finding has the codes of all errors of a pod template.
+            if "data-not-on-claim" in finding.code.split(","):
+                yield result.cluster, finding.subject
+
+
+def _with_unknown_backup(entry: DataEntry) -> DataEntry:
+    """A dump has the data wherever it is, and a copy of the claim does not. The row does not tell them apart."""
+    if entry.state is not DataState.BACKED_UP:
+        return entry
+
+    reason = "its data directory is not on its claim, so only a dump would have the data (see AVL-CFG-001)"
+    point = replace(entry.point, status=DataState.UNKNOWN.code, reason=reason)
+    return replace(entry, point=point)
 
 
 def _is_unread(result: Result) -> bool:

@@ -108,7 +108,14 @@ def data_volumes(workload: Workload) -> list[str]:
     return list(dict.fromkeys(descriptions))
 
 
-def _local_data_volumes(workload: Workload) -> Iterator[str]:
+def keeps_data_on_host(workload: Workload) -> bool:
+    """Whether the pods write to a hostPath volume whose path or name suggests data."""
+    return any(_local_data_volumes(workload, ["hostPath"]))
+
+
+def _local_data_volumes(
+    workload: Workload, sources: Sequence[str] = ("emptyDir", "hostPath", "ephemeral")
+) -> Iterator[str]:
     """Describes the volumes that end with the pod or stay on its node, and whose path or name suggests data."""
     volumes = {volume.get("name"): volume for volume in workload.pod.get("volumes") or []}
     for container in workload.default_containers:
@@ -117,7 +124,7 @@ def _local_data_volumes(workload: Workload) -> Iterator[str]:
 
         for mount in container.get("volumeMounts") or []:
             volume = volumes.get(mount.get("name"), {})
-            for source in ("emptyDir", "hostPath", "ephemeral"):
+            for source in sources:
                 if source in volume and _may_hold_data(mount):
                     yield f"{source} {mount['name']}"
 

@@ -19,6 +19,7 @@ from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObject
 from pytest_k8sha.disaster_recovery.backup.coverage.recovery_points import (
     NO_TOOL,
     TABLE,
+    default_coverage,
     recovery_points,
 )
 from pytest_k8sha.disaster_recovery.backup.coverage.survey import survey
@@ -27,6 +28,7 @@ from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.permissions import WORKLOADS, of_group
 from pytest_k8sha.rules.workloads import partial_inventory, unread_kinds
 from pytest_k8sha.rules.workloads.inventory import is_judged
+from pytest_k8sha.rules.workloads.state import keeps_data_on_host
 from pytest_k8sha.suites.restore.controls import BACKUP
 from pytest_k8sha.suites.restore.data_objectives import rpos_of
 
@@ -52,6 +54,10 @@ _MISSING = {
 }
 _SCHEDULE_BACKUPS = (
     f"schedule backups of the data to {OUTSIDE}. Backups made from outside the cluster are not visible: "
+    "if you have those, accept this with that reason"
+)
+_SCHEDULE_DUMPS = (
+    f"schedule dumps of the database to {OUTSIDE}. Backups of the node that has its hostPath volume are not visible: "
     "if you have those, accept this with that reason"
 )
 
@@ -192,7 +198,7 @@ def check_coverage(
     plan, if that is set. Continuous archiving meets an RPO of five minutes or more.
 
     A database without claims is in the table of recovery points. It has a finding only if a CronJob
-    dumps it.
+    dumps it, or if its data is in a `hostPath` volume.
 
     A claim is skipped if a tool or operator that k8sha does not read may back it up. It is
     inconclusive if the objects of a known tool cannot be listed.
@@ -219,6 +225,10 @@ def check_coverage(
         for claim, answer in answers.items()
         if claim.is_real or answer.schedule
     }
+    for claim in claims:
+        if claim not in answers and _is_host_path_database(claim):
+            judged[claim] = replace(default_coverage(objects, claim), remedy=_SCHEDULE_DUMPS)
+
     findings = list(_findings(cluster.name, claims, judged))
     if not findings:
         raise NotEvaluated("no workload has a bound PersistentVolumeClaim")
@@ -233,6 +243,11 @@ def check_coverage(
                 else finding
             ]
         )
+
+
+def _is_host_path_database(claim: Claim) -> bool:
+    """Unlike data in an emptyDir, data in a hostPath volume is meant to last."""
+    return not claim.is_real and claim.workload is not None and keeps_data_on_host(claim.workload)
 
 
 def _require_no_system_claims(objects: ClusterObjects, namespaces: Sequence[str]) -> None:

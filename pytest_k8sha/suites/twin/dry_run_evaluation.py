@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -25,8 +25,7 @@ _ENDPOINT_CHECKS = ("TEN-HIJ-001", "TEN-HIJ-002")
 class DryRunEvaluation(Evaluation):
     """Like `Evaluation`, and also uses what the run knows of the source.
 
-    ``reported`` has the bindings that are already problems, each with its check. The user did not ask for a test of
-    the copy, so what only the source can answer is skipped, and is not inconclusive.
+    The user did not ask for a test of the copy, so what only the source can answer is skipped, and is not inconclusive.
     """
 
     _remedy = "send the dry runs to the cluster with `k8sha run --impact rehearse`"
@@ -37,12 +36,10 @@ class DryRunEvaluation(Evaluation):
         check: str,
         judge: Judge,
         source_tenants: Sequence[Tenant],
-        reported: Mapping[ObjectRef, str],
     ) -> None:
         self._source_cluster = source_tenants[0].cluster
         super().__init__(copy, check, judge, source=self._source_cluster)
         self._source_tenants = source_tenants
-        self._reported = reported
         self.doubts: list[str] = []
         """After `revise`, the reasons why the check may not pass."""
         self.has_unanswered_requests = False
@@ -59,15 +56,12 @@ class DryRunEvaluation(Evaluation):
                 self.has_unanswered_requests = True
 
     def _rated(self, finding: Finding) -> Finding:
-        """Skips a failure that repeats a problem, and makes a suggestion of one that is common practice."""
+        """Makes a suggestion of a failure that is common practice."""
         grant = grant_of(finding) if finding.is_failed else ()
         if not grant:
             return finding
 
         binding, subject = grant
-        if binding in self._reported:
-            reason = f"{self._reported[binding]} already reports the binding that allows it"
-            return self._skipped(finding, reason)
 
         # Programs such as Patroni elect their leader through the Endpoints of their namespace.
         if self._check in _ENDPOINT_CHECKS and subject.kind == "ServiceAccount":

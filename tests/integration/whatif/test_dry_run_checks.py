@@ -144,9 +144,9 @@ def test_relabelling_is_a_problem_and_a_leader_election_is_a_suggestion(model):
     assert is_suggestion["RoleBinding open/election"]
 
 
-def test_a_reported_binding_neither_fails_again_nor_passes(model):
+def test_a_dry_run_fails_even_if_another_check_reports_its_binding(model):
     assert result_of(model, "TEN-ACC-002").verdict is Verdict.FAILED
-    assert result_of(model, "TEN-NSP-002").verdict is Verdict.NOT_EVALUATED
+    assert result_of(model, "TEN-NSP-002").verdict is Verdict.FAILED
 
 
 def test_the_other_checks_and_the_rehearsal_pass(model):

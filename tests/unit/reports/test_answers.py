@@ -382,6 +382,21 @@ def test_data_needs_a_backup_elsewhere_and_a_real_restore(run_with, changed, exp
     assert answers_of(run_with(changed))[DATA].short is expected
 
 
+@pytest.mark.parametrize(
+    ("mistake", "expected"),
+    [
+        (finding("data-not-on-claim,entrypoint-bypassed"), NOT_KNOWN),
+        (finding("data-not-on-claim", name="other"), YES),
+        (finding("entrypoint-bypassed"), YES),
+    ],
+)
+def test_the_backup_of_a_claim_beside_the_data_directory_gives_no_yes(run_with, mistake, expected):
+    database = samples.coverage(samples.database(workload="Deployment shop/web"))
+    model = run_with(database, failure("AVL-CFG-001", mistake))
+
+    assert answers_of(model)[DATA].short is expected
+
+
 def test_one_cluster_with_one_tenant_and_no_claims_has_one_question_that_applies(run_with):
     model = run_with(*one_tenant(), no_claims("east"), without=["west"], owners={"shop": "sales"})
 

@@ -102,7 +102,7 @@ def test_dry_runs_pass_only_if_the_source_decides_like_the_copy(only_rbac, flag,
     source.snapshot.derived = lambda *_: SimpleNamespace(only_rbac=only_rbac)
     tenant = Tenant(source, "acme", ("acme",), {"admin": Persona(source, "admin", user=user)})
     judge = Judge()
-    evaluation = DryRunEvaluation(twin(), "TEN-NSP-001", judge, [tenant], {})
+    evaluation = DryRunEvaluation(twin(), "TEN-NSP-001", judge, [tenant])
 
     judge.passed("a request")
     evaluation.revise()

@@ -26,3 +26,16 @@ def test_only_a_workload_with_members_elsewhere_is_told_to_move_one(before, afte
     assert finding.code == "volume-topology"
     assert finding.variant == ("uneven-volumes" if after else "")
     assert (f"{before - after} of its {before}" in finding.remedy) == bool(after)
+
+
+@pytest.mark.parametrize("replicas", [1, 2])
+def test_only_a_single_member_is_told_to_set_up_replication(replicas):
+    cause = Cause("volume-topology", "its volumes are in zone a")
+    effect = WorkloadEffect(QUEUE, replicas, 0, 0, stateful=True, cause=cause)
+    outcome = ScenarioOutcome(Scenario("lose", "zone a", ("node-0",)), effects={QUEUE: effect})
+    judge = Judge()
+
+    findings.report(judge, [outcome], [QUEUE], ())
+
+    (finding,) = judge.findings
+    assert (finding.remedy == findings.REMEDIES["volume-topology"]) is (replicas == 1)

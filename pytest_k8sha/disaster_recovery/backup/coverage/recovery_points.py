@@ -82,14 +82,15 @@ def recovery_points(
     with_data = [c for c in claims if c.is_bound or not c.is_real or c in answers]
     for own_claims in grouped((_row_key(claim), claim) for claim in with_data).values():
         first = own_claims[0]
-        own = [answers.get(claim) or _without_answer(objects, claim) for claim in own_claims]
+        own = [answers.get(claim) or default_coverage(objects, claim) for claim in own_claims]
         row = _row(objects, own, rpos)
         if first.workload is None and (first.namespace, first.name) in receiving:
             row = replace(row, content="backups")
         yield row
 
 
-def _without_answer(objects: ClusterObjects, claim: Claim) -> Coverage:
+def default_coverage(objects: ClusterObjects, claim: Claim) -> Coverage:
+    """Returns the answer for a claim or database about which no tool says anything."""
     if claim.is_real:
         return Coverage(claim, State.NOT_SELECTED, NO_TOOL)
 

@@ -156,6 +156,11 @@ def to_create(pod: Object, namespace: Mapping[str, Any]) -> Request:
     return Request("CREATE", "", "pods", namespace, meta.get("labels") or {}, user, obj)
 
 
+def to_bind(namespace: Mapping[str, Any]) -> Request:
+    """The request with which the scheduler assigns a pod to a node."""
+    return Request("CREATE", "", "pods/binding", namespace, user=_component("kube-scheduler"))
+
+
 def to_start(pod: Object, namespace: Mapping[str, Any]) -> Iterator[Request]:
     """The requests without which a replacement for a pod does not become ready, whatever its owner is."""
     spec = pod.get("spec") or {}
@@ -163,7 +168,7 @@ def to_start(pod: Object, namespace: Mapping[str, Any]) -> Iterator[Request]:
     create = to_create(pod, namespace)
 
     yield create
-    yield Request("CREATE", "", "pods/binding", namespace, user=_component("kube-scheduler"))
+    yield to_bind(namespace)
     yield Request("UPDATE", "", "pods/status", namespace, labels_of(pod), kubelet, create.obj)
     if _mounts_token(spec):
         yield Request("CREATE", "", "serviceaccounts/token", namespace, user=kubelet)

@@ -154,6 +154,14 @@ def _constraint_step(workload: Workload, key: str, terms: list[Term], *, may_req
     """Returns the step of a remedy that adds a constraint over ``key``, or corrects one of the ``terms``."""
     # The API server rejects two constraints with the same topologyKey and whenUnsatisfiable.
     existing = [term for term in terms if term.is_constraint and (term.selects_self or term.hard)]
+    is_preferred = any(not term.hard and term.max_skew == 1 for term in existing)
+    if is_preferred and not may_require:
+        domain = PLACES[key]
+        return (
+            f"keep the preference, because DoNotSchedule could leave a pod Pending, and make sure that another "
+            f"{domain} has room for a replica and can attach its volumes, if it has any"
+        )
+
     action = f"change {existing[0].field} to" if existing else f"add to {CONSTRAINTS}"
 
     mode = "ScheduleAnyway (DoNotSchedule could leave a pod Pending)"

@@ -560,3 +560,22 @@ def test_a_cluster_with_a_claim_in_a_system_namespace_is_not_without_data(has_cl
         check_coverage(cluster, [], judge, RestorePlan())
 
     assert [measure.value for measure in judge.measures] == counts
+
+
+@pytest.mark.parametrize(
+    ("volume", "backups", "is_problem"),
+    [
+        ({"name": "data", "hostPath": {"path": "/srv/db"}}, [], True),
+        ({"name": "data", "hostPath": {"path": "/srv/db"}}, [job(TO_CLOUD)], False),
+        ({"name": "logs", "hostPath": {"path": "/var/log"}}, [], False),
+        ({"name": "data", "emptyDir": {}}, [], False),
+    ],
+)
+def test_a_database_with_its_data_on_the_host_needs_a_backup(volume, backups, is_problem):
+    workload, *others = server("db", "postgres:17", 5432, claims=[])
+    workload["spec"]["template"]["spec"].update(pod_spec("postgres:17", [volume]))
+
+    _, findings = result_of(workload, *others, *server("files", "nginx", 80), *backups)
+
+    problems = {name for name, each in findings.items() if each.is_failed and not each.suggestion}
+    assert ("db" in problems) is is_problem

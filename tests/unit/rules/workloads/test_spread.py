@@ -9,7 +9,7 @@ import pytest
 from pytest_k8sha.core.kubernetes.well_known_labels import CONTROL_PLANE, HOSTNAME, ZONE
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads.pod_placement import spread
+from pytest_k8sha.rules.workloads.pod_placement import spread, spread_remedies
 from tests.unit.workload_sample import (
     bad,
     budget,
@@ -357,3 +357,16 @@ def test_a_later_toleration_does_not_keep_a_replica_on_a_lost_node():
     results = spread.replaceable(inventory(subject))
 
     assert [result.verdict for result in results] == [Verdict.PASSED]
+
+
+@pytest.mark.parametrize(("max_skew", "is_changed"), [(1, False), (5, True)])
+def test_a_preference_that_cannot_be_required_is_changed_only_if_it_is_weak(
+    monkeypatch, max_skew, is_changed
+):
+    monkeypatch.setattr(spread_remedies.spreading, "blocks", lambda *_: True)
+    preference = constraint(HOSTNAME, whenUnsatisfiable="ScheduleAnyway", maxSkew=max_skew)
+
+    over_nodes, _ = constraint_findings(constrained(preference))
+
+    assert over_nodes.is_failed
+    assert ("whenUnsatisfiable" in over_nodes.remedy) is is_changed
