@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 import click
 
 from ci.runner import changes, history, rotation
-from ci.runner.lanes import MACHINE, QUICK, ROOT, Lane, chosen, from_environment
+from ci.runner.lanes import MACHINE, QUICK, ROOT, Lane, chosen, from_environment, in_start_order
 from ci.runner.scheduler import PLACES, Scheduler
 from pytest_k8sha.core.runtime.signals import Interruption
 from pytest_k8sha.core.settings import Settings
@@ -107,7 +107,7 @@ def select_changed(scheduler: Scheduler, revision: str, *, again: bool) -> list[
 
     touched = changes.touched_lanes(scheduler.lanes.values(), changed)
     passed = [] if again else already_passed(scheduler, touched)
-    selected = chosen(scheduler.lanes, [lane.name for lane in touched if lane not in passed])
+    selected = in_start_order(lane for lane in touched if lane not in passed)
     for lane in selected:
         reason = "any change" if lane.group == QUICK else touched[lane]
         click.echo(f"{lane.name:<20} {lane.seconds / MINUTE:4.0f} min  for {reason}")

@@ -18,7 +18,7 @@ from pytest_k8sha.core.registry import systems
 from pytest_k8sha.rules import mutants
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterable, Sequence
 
 ROOT = Path(__file__).parents[2]
 CONTRACT = "tests/integration/systems/test_system_contract.py"
@@ -163,8 +163,7 @@ def load(file: Path = ROOT / "ci" / "lanes.toml") -> dict[str, Lane]:
 
 
 def chosen(lanes: dict[str, Lane], words: Sequence[str]) -> list[Lane]:
-    """The lanes of these names and groups, the widest and longest first: the others fit in beside them. ``unit`` names
-    every lane ``unit/…``. Raises `LookupError`."""
+    """Returns the lanes of these names and groups. ``unit`` names every lane ``unit/…``. Raises `LookupError`."""
     names = {lane: {lane.name, lane.name.partition("/")[0], lane.group} for lane in lanes.values()}
     groups = {name for lane_names in names.values() for name in lane_names} - lanes.keys()
     unknown = [word for word in words if word not in {*lanes, *groups}]
@@ -172,8 +171,12 @@ def chosen(lanes: dict[str, Lane], words: Sequence[str]) -> list[Lane]:
         raise LookupError(
             f"there is no lane {', '.join(unknown)}; there are: {', '.join([*sorted(groups), *lanes])}"
         )
-    selected = [lane for lane in lanes.values() if names[lane] & set(words)]
-    return sorted(selected, key=lambda lane: (-max(lane.places, 1), -lane.seconds))
+    return in_start_order(lane for lane in lanes.values() if names[lane] & set(words))
+
+
+def in_start_order(lanes: Iterable[Lane]) -> list[Lane]:
+    """Returns the widest and longest lanes first, so that the others fit in beside them."""
+    return sorted(lanes, key=lambda lane: (-max(lane.places, 1), -lane.seconds))
 
 
 def narrowed(lane: Lane, keyword: str, left: Sequence[str]) -> Lane:

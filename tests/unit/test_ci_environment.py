@@ -8,7 +8,9 @@ from pathlib import Path
 import pytest
 
 from ci.runner import changes, history, lanes
+from ci.runner.__main__ import select_changed
 from ci.runner.lanes import Lane
+from ci.runner.scheduler import Scheduler
 from pytest_k8sha.core.runtime import processes
 
 ROOT = Path(__file__).parents[2]
@@ -119,6 +121,17 @@ def test_a_helper_touches_the_lanes_that_use_it(file):
 
     assert "serving" in touched
     assert "production" not in touched
+
+
+def test_a_touched_lane_does_not_select_the_group_of_the_same_name(tmp_path, monkeypatch):
+    touched = Lane("proofs", "", "proofs", seconds=60, code=("changed/",))
+    known = {"proofs": touched, "safety": Lane("safety", "", "proofs", seconds=60)}
+    scheduler = Scheduler(known, history.History(tmp_path / "runs.jsonl"), tmp_path)
+    monkeypatch.setattr(scheduler, "changed_since", lambda _: ["changed/file.py"])
+
+    selected = select_changed(scheduler, "HEAD", again=True)
+
+    assert selected == [touched]
 
 
 def test_no_change_touches_no_lane():
