@@ -8,7 +8,6 @@ from dataclasses import replace
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.reports.answers.model import Basis, RunAnswer, ShortAnswer, not_known
 from pytest_k8sha.reports.answers.observations import RunObservations, undecided
-from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.legacy_findings import without_scenario_count
 from pytest_k8sha.reports.problems import Consequence
 from pytest_k8sha.reports.whatif import rows
@@ -135,7 +134,7 @@ def _yes(observed: RunObservations) -> RunAnswer:
 
     fact = "the workloads recover from the loss of any node or zone"
     if interrupted:
-        fact += f"; {plural(len(interrupted), 'is', 'are')} down until a new pod starts"
+        fact += f"; {len(interrupted):,} can be down until a new pod starts"
     if _CONTROL_PLANE in skipped:
         fact += "; the control plane is assumed to stay up"
     return RunAnswer(ShortAnswer.YES, fact, Basis.REHEARSED)

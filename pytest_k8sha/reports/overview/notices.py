@@ -136,7 +136,11 @@ class Notices:
         if others:
             first = others[0]
             where = f" on {first.cluster}" if first.cluster else ""
-            subject = f"{first.name}{where}{_and_more(len(others) - 1)}"
+            more = _and_more(len(others) - 1)
+            if more and only_errors:  # another line counts all inconclusive checks
+                more = f" (and {len(others) - 1:,} more that could not finish)"
+
+            subject = f"{first.name}{where}{more}"
             yield status(f"inconclusive: {subject}: {missing_rights.open_question(first)}", limit)
 
     def _not_evaluated(self) -> Iterator[ScreenSection]:

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.commands import command, options
 from pytest_k8sha.core.finding import RootCause
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.conditions import conditions_of
@@ -31,6 +32,24 @@ def without_copies(state: ClusterState, findings: list[Finding]) -> list[Finding
     versions = state.of_kind(_OLM, _CSV)
     copies = {ObjectRef.of(csv) for csv in versions if value_at(csv, "status.reason") == "Copied"}
     return [finding for finding in findings if finding.object not in copies]
+
+
+def with_failed_install_plans(state: ClusterState, findings: list[Finding]) -> Iterator[Finding]:
+    """A Subscription may only say that its InstallPlan failed. The error is in the status of that plan."""
+    failed = set()
+    for subscription in state.of_kind(_OLM, "Subscription"):
+        if condition(subscription, "InstallPlanFailed").get("status") == "True":
+            failed.add(ObjectRef.of(subscription))
+
+    for finding in findings:
+        if finding.object is None or finding.object not in failed or not finding.is_failed:
+            yield finding
+            continue
+
+        scope = options(namespace=finding.object.namespace)
+        describe = command("kubectl describe installplans.operators.coreos.com {}", scope)
+        remedy = f"correct the error in the conditions of the failed InstallPlan, which `{describe}` shows"
+        yield replace(finding, remedy=remedy)
 
 
 def with_failed_operators(state: ClusterState, findings: list[Finding]) -> Iterator[Finding]:
@@ -120,6 +139,7 @@ def _not_upgradeable(state: ClusterState, kind: str) -> list[Object]:
 
 STATUS_RULES = [
     without_copies,
+    with_failed_install_plans,
     with_failed_operators,
     with_disconnected_updates,
     with_blocked_upgrades,

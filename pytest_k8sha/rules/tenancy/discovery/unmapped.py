@@ -37,7 +37,7 @@ def proposed(
         names = f"{names}, …"
     command = commands.command("k8sha tenants find --cluster {}", _cluster_option(cluster))
     note = (
-        f"the tenants of {cluster.name} were inferred from its namespaces: {names}. To correct them, run "
+        f"these tenants were inferred on {cluster.name}: {names}. To correct them, run "
         f"`{command} > tenants.yaml`, edit the file, and add "
         "tenants=existing:tenants.yaml to --cluster"
     )

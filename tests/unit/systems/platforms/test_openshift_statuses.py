@@ -57,6 +57,15 @@ def test_a_failed_operator_is_one_problem_without_its_copies(problems):
     }
 
 
+def test_the_remedy_for_a_failed_installation_leads_to_the_install_plan(problems):
+    status = conditions("InstallPlanFailed/True")
+
+    (problem,) = problems(summary(f"{OLM}/Subscription", status=status))
+
+    (finding,) = problem.findings
+    assert "kubectl describe installplans.operators.coreos.com --namespace=shop" in finding.remedy
+
+
 def test_two_failed_operators_are_two_problems(problems):
     assert len(problems(*failed_operator("cache"), *failed_operator("queue"))) == 2
 
