@@ -91,7 +91,34 @@ def check_status(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     """The check reads every kind that the login may list, also in system namespaces, and names the others. It
     fails for a failed condition or phase, a deletion that does not finish, a pod that is not scheduled, cannot start
     or keeps being killed, a failed run, a Pending claim, an unhealthy node, and an autoscaler at its maximum.
-    [What is broken now](problems.md#what-is-broken-now) has the thresholds.
+
+    A symptom is reported once it has lasted this long:
+
+    - At once: three restarts, two if memory ran out, or two evictions, the last within a day; a
+      failed Job or other run without a later success; a backup that has run for two days.
+    - 10 seconds: `Stalled=True`, or a symptom whose cause other objects prove, such as a missing
+      Service or StorageClass, or anti-affinity that excludes every node.
+    - 2 minutes, or 30 seconds on simulated nodes: a failed condition or phase; a pod that gets no
+      node or cannot start; a node that is not ready or is under pressure.
+    - 15 minutes, or 30 seconds on simulated nodes: a deletion; a Pending claim; a batch pod that
+      waits for room; an autoscaler that needs more than its maximum; a new object that is not
+      ready.
+    - 15 minutes: `Reconciling=True`, `Ready=Unknown` or a reason such as `Creating`; a change that
+      the controller has not observed; an operator's pod that stays unready; a cordoned node that is
+      down; a pod for which an autoscaler may add a node.
+
+    A symptom that is too recent or too rare is not evaluated. That keeps an earlier finding open,
+    so a retry does not make it new on the next night. It also stays open for a week after the last
+    restart, and while an autoscaler has more than 60 % of its maximum. On a copy, a symptom has the
+    age that it had in the snapshot.
+
+    An object is not broken if it is paused, suspended, scaled to zero or finished. Neither is a
+    claim that waits for its first pod, or a Pending pod with a scheduling gate or a negative
+    priority.
+
+    A symptom is reported under the problem that explains it: one that another check found, or one
+    of an object that the unhealthy one owns or refers to. Pods and Jobs are reported under their
+    Deployment, CronJob or other owner.
 
     A node is named as the cause of restarts if it is low on memory or has evicted two pods in 30 days, three
     workloads keep restarting only there, and that is three times as common as on other nodes. A container that is
@@ -147,6 +174,10 @@ def check_events(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
 
     Warnings are ignored if their object was deleted, has finished or has become ready since. So are deprecations,
     audit results, and what AVL-RUN-002 reads from a status.
+
+    A warning is reported after 15 minutes, or after 2 if a workload cannot create pods. On
+    simulated nodes, 10 to 30 seconds are enough if the status confirms it. A snapshot has no
+    events.
     """
     state = cluster_state.read(cluster, namespaces)
     if state.copied_at:

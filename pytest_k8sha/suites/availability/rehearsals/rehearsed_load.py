@@ -64,7 +64,29 @@ def judge_load(
 
     A workload fails if a remaining container needs all of its CPU limit, or all the CPU that its
     node has left. The nodes fail at 90 % of their allocatable CPU or memory. Without the metrics
-    API, the check is not evaluated. [Moving the load](whatif.md#moving-the-load) has the method.
+    API, the check is not evaluated.
+
+    The usage moves as follows:
+
+    - The CPU usage of the lost pods is divided evenly among the other replicas. Replacements count
+      only in a drain, because the pods of a lost node are not replaced for five minutes. With a
+      Prometheus, all pods are assumed to be at their peak.
+    - A HorizontalPodAutoscaler counts the lost pods as idle replicas, so a loss alone does not make
+      it scale on CPU. The check counts the pods that it wants for the total usage, within its
+      maximum and one step of its policies. They count if they would be ready within two minutes,
+      and if the copy could replace the lost pods.
+    - The usage of the replaced pods is added to the nodes that their selectors, tolerations and
+      volumes allow. These nodes are judged together, and so is the best node for the largest pod. A
+      node autoscaler does not help, since it acts only on Pending pods.
+
+    The prediction assumes the best placement, although the scheduler sees only requests and can
+    overload one node. CPU usage is assumed to grow in proportion to the load, and the memory of a
+    pod to stay the same. Retries, cold caches and routing by zone are not modelled. A container
+    that uses less than 20m counts as idle, and its usage does not move.
+
+    An overload is inconclusive for a stateful workload with volumes, whose replicas may all do the
+    same work. It is also inconclusive if an autoscaler could prevent it on a custom or external
+    metric.
     """
     snapshot = sweep.source.snapshot
     if snapshot.usage.unavailable:

@@ -81,6 +81,45 @@ class Sweeps:
 def judge_zones(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     """Loses each zone of a copy in turn, and lets the scheduler place the replacements.
 
+    The real API server admits each replacement, the real scheduler places it by its requests, and
+    the real eviction API decides on each pod that a budget selects. k8sha stands in for workload
+    controllers, kubelets and quota accounting, so that it can reset the copy between scenarios. The
+    scheduler and the API server have their default settings, because those of the cluster cannot be
+    read.
+
+    Lost nodes stay in the cluster as unreachable, so topology spread constraints still count them.
+    For advice such as "2 more nodes would be enough", k8sha adds nodes of the largest suitable type
+    until the scheduler has placed the pods. Fewer may do.
+
+    Webhooks are not called. A replacement is a copy of the running pod, with its injected sidecars,
+    and the report names the webhooks that are assumed to admit it again. A webhook with
+    `failurePolicy: Fail` that has lost all its pods blocks replacements.
+
+    If pods compete for too little room, the scheduler's order decides which stay Pending. Unless
+    they fit in any order, each competing workload is judged as if its own pods stayed Pending, and
+    all are one problem, `too-few-nodes`. On a nearly full cluster, another order can also leave a
+    pod Pending that the copy placed.
+
+    The result is inconclusive if one of these conditions decides it:
+
+    - A node autoscaler adds nodes. It does not run on the copy, and the cloud may have no capacity.
+    - GKE shrinks a balloon pod, which reserves the part of a resizable node that the machine does
+      not currently have.
+    - The lost node is deleted or tainted out-of-service. Until then, Kubernetes does not replace
+      the pods of a StatefulSet, does not move a ReadWriteOnce volume, and evicts nothing from a
+      small zone that has lost most of its nodes.
+    - An operator, another scheduler, or a device or volume driver acts. None runs on the copy.
+    - The workload needs no quorum: a StatefulSet or an operator keeps half of its ready pods, but
+      no majority of its members.
+    - The scheduler preempts the same pods as on the copy. Among pods of equal priority, it can
+      choose others.
+    - An upgrade adds a surge node. Managed upgrades usually do, and kubeadm does not.
+
+    The check cannot pass if the login may not read a built-in kind that decides the outcome, such
+    as ResourceQuotas. Unreadable volumes or ConfigMaps affect only the workloads that use them, and
+    unreadable budgets only drains and preemption. Unreadable Secrets and custom resources are only
+    listed as skipped.
+
     Pods that are not judged:
 
     - Ready pods of DaemonSets and static pods take up room, and never move.
@@ -90,8 +129,13 @@ def judge_zones(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     - Other pods that run to completion, and pods with a negative priority. Any other pod without a
       controller fails.
     - The catalog pods of the Operator Lifecycle Manager.
+    - Pods on Fargate, and Longhorn's instance managers, so its drain policy is not evaluated.
     - GKE's balloon pods, and other pods with the annotation
       `cluster-autoscaler.kubernetes.io/daemonset-pod`, unless a built-in controller owns them.
+
+    The control plane is lost when etcd loses its majority, or the last API server, controller
+    manager or scheduler is lost. No pod is replaced then. If etcd runs as a system service on nodes
+    of the cluster, label each of them `node-role.kubernetes.io/etcd=true`.
 
     Members of the control plane that are not ready before the loss count as lost. A control plane
     node without a zone label is lost with no zone, and is listed as skipped. The members are found

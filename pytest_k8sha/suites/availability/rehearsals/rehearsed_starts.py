@@ -81,6 +81,8 @@ def judge_future_pods(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> 
     These are skipped: suspended CronJobs, the pods of other schedulers, a Pending pod for which a
     node autoscaler may add a node, and a rejected pod that a webhook may change, unless an earlier
     pod shows the result.
+
+    Jobs that run at the same time, and scaling up to `maxReplicas`, are not rehearsed.
     """
     is_complete = _was_read(sweep, _FOR_FUTURE_PODS)
     predictions = list(prediction.predict(sweep.source, namespaces))
@@ -154,6 +156,9 @@ def judge_outages(judge: Judge, cluster: Cluster, sweep: Sweep, namespaces: Sequ
     - New nodes do not join. A NodePool of Karpenter says so, or its NodeClaims have not launched
       for 3 minutes or registered for 10, and no later one has. For Cluster Autoscaler, its status
       counts nodes as `longUnregistered`; a snapshot lacks that status.
+
+    If the admission plugin AlwaysPullImages separates your tenants, keep it, and mirror the
+    registry.
     """
     source = sweep.source
     workloads = running(source.inventory, namespaces)

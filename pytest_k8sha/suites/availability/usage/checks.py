@@ -86,6 +86,19 @@ def check_containers(
     finding is a suggestion. While a resize is pending, the limit in the pod's status counts.
 
     It includes the system namespaces, except those that a provider manages. Pods that run to completion are left out.
+
+    Memory is judged in the replica that uses the most, and CPU in the busier half of the replicas.
+    Memory is the working set, which includes active file cache. If Prometheus shows that less than
+    half of it is RSS, the finding is a suggestion. One sample cannot tell.
+
+    In nightly runs, a finding of any AVL-USE check does not come and go with the load. It stays
+    open until its limit is raised, usage falls to 60 % of the threshold (for CPU in three runs in a
+    row), or usage has been below the threshold for more than seven nights. A night without metrics
+    closes nothing.
+
+    Each record has the last 14 nights of the figures that are reported, and of the highest 500 of
+    each check. `k8sha check --compare` carries them over too. The forecast ignores an outlier, and
+    needs more than five nights if the figures scatter. A single jump gives no forecast.
     """
     judge_measured(_scope(cluster, namespaces), CONTAINERS, usage_history, judge)
 
@@ -111,7 +124,17 @@ def check_nodes_and_volumes(
     cluster: Cluster, namespaces: list[str], usage_history: UsageHistory, judge: Judge
 ) -> None:
     """Fails at 90 % of a node's memory or CPU, 87 % of its disk, and 85 % of a volume's space or inodes. Nodes are
-    reported by pool. Disks and volumes need a Prometheus."""
+    reported by pool. Disks and volumes need a Prometheus.
+
+    The memory of any node of a pool counts, and the CPU of a third of them. The threshold for disks
+    is below the 90 % at which the kubelet evicts pods. The kubelet is not asked, because the
+    permission `nodes/proxy` also allows commands in every pod.
+
+    Clouds reuse IP addresses. A node whose series are found by its address, or by a name such as
+    `ip-10-0-0-7`, has peaks only for the whole days since its creation. On its first day, one
+    sample counts. If you may list nodes, a Prometheus that has the nodes of another cluster is not
+    used.
+    """
     judge_measured(_scope(cluster, namespaces), NODES_AND_VOLUMES, usage_history, judge)
 
 
@@ -172,6 +195,21 @@ def check_limits_from_status(
 
     A quota that is met exactly counts as intended, unless it counts 50 objects or more, or an earlier run saw it lower.
     Pod slots are not judged while a node autoscaler can add nodes.
+
+    Pod slots are the pod capacity of all nodes with the same taints. These address ranges are
+    judged:
+
+    - The Service range.
+    - The cluster's pod range, of which each node takes a part. It fails at 50 % if the autoscaler's
+      maximum does not fit.
+    - The pod addresses of a node that has more slots than addresses, also with the Amazon VPC CNI.
+      A `podCIDR` that is too small is always reported.
+
+    IPv6 ranges are not judged. The size of a cloud's subnet is not in the cluster, so a full AWS
+    subnet is noticed only after the VPC CNI was refused an address, and only with Prometheus.
+
+    Unless a static pod sets etcd's quota, it is assumed to be 2 GiB, or 6 GiB on a managed control
+    plane. If the database is already larger than that, the quota is assumed to be 8 GiB.
     """
 
     def observations() -> Iterator[Observation]:
