@@ -49,7 +49,16 @@ class Item:
     remedy: str = ""
 
 
-@click.command("doctor")
+_EPILOG = """
+For kind, the engine's disk needs 3 GiB. fs.inotify.max_user_watches should be at least 524288, and
+max_user_instances 512. Kubelets since 1.35, and rootless engines, need cgroup v2.
+
+On a busy machine, kubeadm may wait four minutes for the API server instead of one. Before Kubernetes 1.36,
+that needs `kubernetes=` or the tag of kindest/node to name 1.31 or later.
+"""
+
+
+@click.command("doctor", epilog=_EPILOG)
 @click.option(
     "--cluster",
     multiple=True,

@@ -21,7 +21,18 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.kubeconfig import Context
 
 
-@click.command("check")
+_EPILOG = """
+The patches are rehearsed after the list is printed. With --json, --details or --verbose, all output comes at
+the end. Ctrl-C skips the patches: the record and the report are complete, and the exit code is 130.
+
+A patch passes if the API server admits it, its rollout finishes, the problem is gone, no loss or upgrade
+leaves a workload with fewer ready replicas than before, and no further budget stops the upgrade. A budget
+that no patch affects is counted from its status. If a patch fails, smaller ones are tried, in at most four
+rounds. If the patches together leave no room for another workload, the less urgent half is left out.
+"""
+
+
+@click.command("check", epilog=_EPILOG)
 @options.contexts
 @options.clusters
 @options.standby

@@ -28,7 +28,27 @@ class WithRest(click.Command):
         return super().parse_args(ctx, args)
 
 
-@click.command("run", cls=WithRest, options_metavar="[OPTIONS]")
+_EPILOG = """
+With --fail-on new, a finding about access is new only if it reports access that no earlier finding did, even
+if its id has changed.
+
+A finding is not new if it follows from a known problem of the same object, as the loss of a node does from a
+single replica. The exception for that problem covers it. It counts on its own if it is more severe, does not
+always follow, is broken now or open to other tenants, or concerns a whole namespace or cluster. A status or
+event that only confirms a known outage is not new.
+
+An earlier finding whose subject has become unreadable counts for --fail-on until it can be checked again;
+with `new`, it counts once. open-findings.json in --out and --compare lists such findings, whatever their
+team. A missing permission that hides no finding fails `problems` only if it ends a check with an error.
+
+On an existing cluster below the ceiling exercise, the bundled checks retry a request three times after a 429
+(honouring Retry-After), a 5xx, a reset or a truncated response. The result counts them as "requests
+repeated". Probes, dry runs, health endpoints and your own tests never retry. After three failed requests in a
+row to an API group, or eight to the server, none is sent there for a minute.
+"""
+
+
+@click.command("run", epilog=_EPILOG, cls=WithRest, options_metavar="[OPTIONS]")
 @click.argument("what", nargs=-1, metavar="[SUITE|CHECK|PATH]… [-- PYTEST ARGUMENTS]")
 @options.clusters
 @click.option("--suite", multiple=True, metavar="NAME[,NAME]", help="A bundled suite. Repeatable.")

@@ -11,8 +11,22 @@ from pytest_k8sha.cli import console, options
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.core.settings import Settings
 
+_EPILOG = """
+Format version 1 is JSON Lines in UTF-8, with file mode 0600. The first line has `format`, `formatVersion`,
+`source`, `version`, `taken`, `unread`, `notes`, and `resources`, which counts the objects of each resource.
+It can also have `dependencies`, the dependency map from before the redaction, and `usage`: one sample of the
+pods and nodes, etcd's size, the address ranges and, with prometheus=URL, the daily peaks. The objects follow,
+one on each line, sorted by resource.
 
-@click.command("snapshot")
+A file can have at most 1 GiB, 1,000,000 objects and 16 MiB per line. It is validated and redacted again when
+it is loaded.
+
+A resource is left out and named if you may not list it, or if its aggregated API or conversion webhook is
+down. If the API server fails or rejects the login, no file is written, and the exit code is 3.
+"""
+
+
+@click.command("snapshot", epilog=_EPILOG)
 @click.option(
     "--cluster",
     required=True,

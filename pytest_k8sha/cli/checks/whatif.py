@@ -32,7 +32,29 @@ _GROUP = re.compile(r"[a-z0-9.-]+")
 _MANIFESTS = click.Path(path_type=Path, exists=True)
 
 
-@click.command("whatif")
+_EPILOG = """
+--change removes a field if --base has it, or else kubectl's last-applied-configuration. Without both, the
+manifest replaces the spec. A manifest that equals its base, or that its tool skips, changes nothing. A
+workload with an autoscaler keeps its replicas, unless the manifest sets 0. Manifests without a namespace go
+to the namespace that has most of their objects. With --base, one of the two may be empty.
+
+Without --base, the answer lists no fields of a rejected or recreated object, and misses a new value in a
+Secret. If the cluster is itself a copy, it also misses a changed environment value or argument.
+
+A change is rehearsed without hook Jobs and injected sidecars. A new claim gets a volume if its class has a
+provisioner, and a budget that the change does not affect is counted from its status. Force options of a
+command line or a manual sync are unknown, so a changed immutable field is reported as rejected. Safeguards
+such as Argo CD's Prune=confirm, and the connections of Jobs and of pods on the host network, are not
+evaluated.
+
+--upgrade knows removals up to 1.37. For a later target, the checks of APIs, volumes and labels can fail but
+never pass. A downgrade is inconclusive. A copy is judged by the version of its source. It does not check
+selectors in ConfigMaps, command lines or outside datastores; alpha APIs removed before 1.35, unless the API
+server's metrics report them; or labels that were set by hand outside a known node pool, or without kubectl.
+"""
+
+
+@click.command("whatif", epilog=_EPILOG)
 @options.clusters
 @options.standby
 @click.option(

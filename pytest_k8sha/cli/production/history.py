@@ -31,7 +31,29 @@ _Section = tuple[str, list[str]]
 """A sentence and the list that follows it. Either may be empty."""
 
 
-@click.command("history", context_settings={"show_default": True})
+_EPILOG = """
+Outside a store, records that start within 12 hours are one night. A damaged record is not used.
+
+A problem that is not fixed is `open` if the last night found it, even if it is accepted; `worse` if its
+severity rose or it gained a finding; `absorbed` if another problem of the object hides it; or `not
+evaluated`. The problems of a retired cluster stay open while the store has its nights, and so does one whose
+check has nothing left to evaluate. Those of a deleted workload close as `deleted`, or as `fixed` if more than
+50 workloads pass. Time to fix runs from the first night with the problem to the first that shows it fixed;
+problems that were open from the start are counted separately.
+
+These checks prove that a workload survives a fault. Pod: AVL-SRV-003, AVL-SRV-005, and AVL-DBS-002 for the
+StatefulSet with the database's name. Update: AVL-SRV-001. Drain: AVL-NOD-003. Node: AVL-NOD-001, and
+AVL-NOD-004 where it stops one. Zone: AVL-ZON-001, AVL-NOD-004. Restore: RST-VEL-003, RST-VEL-006, RST-VOL-003
+for a StatefulSet, and RST-MAN-004 for other workloads. A failure of AVL-SRV-002 (drain) or AVL-SRV-004 (node)
+also counts. A failure stays until the same check or drill passes.
+
+A drill counts for the workload of `probe.ready` or `service`, if its drill.yaml is next to its record. It
+proves a stopped pod; a drain or a stopped node or zone, if the probe saw an outage end; a dependency, if a
+fault hits another workload; and a restore, except of a StatefulSet.
+"""
+
+
+@click.command("history", epilog=_EPILOG, context_settings={"show_default": True})
 @click.argument("records", nargs=-1, metavar="[FOLDER|RECORD|s3://BUCKET/PREFIX]…")
 @click.option(
     "--team", multiple=True, metavar="NAME[,NAME]", help="Show only this team. Repeatable."

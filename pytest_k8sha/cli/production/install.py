@@ -18,8 +18,24 @@ IMAGE = f"localhost/k8sha:{__version__}"
 """It includes a host, so that no node pulls it from a public registry."""
 
 
+_EPILOG = """
+Files and arguments that seem to have a credential are refused, because the role `view` can read a ConfigMap
+and a CronJob. In an argument, refer to a key of the job's Secret as $(KEY), such as --push '$(PUSH_URL)'. For
+--bucket, add AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and any AWS_ENDPOINT_URL to that Secret.
+
+The Helm chart in templates/chart has these options as the values bucket, openshift, shards, metricsPort and
+args. Files go into `files`, such as files."exceptions.yaml"; a tenant mapping also needs `rules`. The values
+for teams are teamPages, teamReceivers, teamLink and teamLabels.
+
+With shards, the reporting pod holds all records in memory. Allow about one minute and 300 MB for each cluster
+that is being checked. Split a larger fleet into installations of 100 clusters, each with its own bucket
+prefix and Pushgateway job (--push URL/metrics/job/NAME). These figures are untested estimates.
+"""
+
+
 @click.command(
     "install",
+    epilog=_EPILOG,
     cls=run.WithRest,
     options_metavar="[OPTIONS] [-- OPTIONS OF k8sha nightly]",
     context_settings={"show_default": True},

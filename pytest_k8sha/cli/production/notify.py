@@ -7,8 +7,14 @@ import click
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 
+_EPILOG = """
+Each receiver gets one attempt with a timeout of 10 seconds, and a redirect is a failure. Chat messages are
+truncated at 4,000 bytes, or 2,048 for WeCom. https_proxy, no_proxy and SSL_CERT_FILE apply. Mail sends a
+password only over TLS. A webhook gets the JSON keys event, title, text, link, data and time.
+"""
 
-@click.command("notify")
+
+@click.command("notify", epilog=_EPILOG)
 @click.argument("references", nargs=-1, metavar="[RECEIVER]…")
 @options.debug
 @click.pass_context

@@ -26,7 +26,19 @@ secrets_option = click.option(
 )
 
 
-@click.command("rbac")
+_EPILOG = """
+--write-kubeconfig writes a file with mode 0600, and never overwrites one. Running it again with a new file
+name replaces the role's rules and issues a new token. It changes nothing if objects of that name exist that
+it did not create. Its --name must begin with k8sha-.
+
+The checks take a namespace for k8sha's own, and not for a tenant, if its name is k8sha or begins with k8sha-;
+it has no owner, Deployment, StatefulSet or DaemonSet; no user or group is bound in it; and its service
+accounts have no RoleBinding, and only ClusterRoles for reads, access reviews and impersonation. The workload
+checks skip namespaces with such a name, unless --namespace names them.
+"""
+
+
+@click.command("rbac", epilog=_EPILOG)
 @click.option(
     "--first-look/--full",
     default=None,

@@ -28,7 +28,25 @@ LISTED = 200
 """The most finding ids that an error message lists."""
 
 
-@click.command("accept")
+_EPILOG = """
+An exception for a cause covers its symptoms and each of its degrees, such as every Pod Security level. It
+covers permissions, open ports, further causes and findings of your own checks only if its list `findings` has
+them; accept the cause again to replace that list. With --team, each object gets an exception, because teams
+can share a namespace. So does each part of a problem.
+
+With --all, an exception for suggestions gets `only_suggestions: true`, and stops covering a suggestion that
+becomes a problem.
+
+An exception for a finding has `check`, `subject` (* stands for any text), and the cause `code` or else the
+text in `cause`. `uid` ties it to the cluster whose kube-system has that uid. It also covers what remains when
+the finding narrows. For open connections, `targets` has the workloads and ports, and the tenants that had no
+access, as `except from tenant NAME`.
+
+An exception that matches nothing is listed as unused, unless its check did not run.
+"""
+
+
+@click.command("accept", epilog=_EPILOG)
 @click.argument("findings", nargs=-1, metavar="[PROBLEM|FINDING]…")
 @click.option(
     "--all",
@@ -37,7 +55,7 @@ LISTED = 200
     help="Accept all open problems, suggestions and inconclusive subjects, and nothing that appears later.",
 )
 @click.option(
-    "--until", metavar="DATE", help="The last day on which they are accepted, such as 2027-12-31."
+    "--until", metavar="DATE", help="The last day on which they are accepted, as YYYY-MM-DD."
 )
 @click.option("--reason", help="Why they are accepted.")
 @click.option("--owner", help="Who is responsible for them (default: the user of this machine).")

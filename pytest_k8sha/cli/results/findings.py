@@ -27,7 +27,30 @@ SEVERITIES = ("critical", "high", "medium", "low")
 CONSEQUENCES = ("broken", "exposed", "maintenance", "loss", "dependency", "hygiene")
 
 
-@click.command("findings")
+_EPILOG = """
+For --consequence, `broken` is broken now or running out, `exposed` is open to other tenants, `maintenance`
+fails at a drain or update, `loss` fails when a node, a zone or data is lost, `dependency` comes from a fault
+search, and `hygiene` is minor.
+
+Among problems with the same consequence, the control plane, the cluster DNS, entry points and databases come
+first. An entry point is a workload behind a load balancer, a node port, or host port 80 or 443. Most problems
+of `loss` and `maintenance` are minor if their severity is below high and they affect only their own object.
+
+A missing budget or preStop hook, a disruptive update strategy, and a spread that leaves a replacement Pending
+are problems only for the cluster DNS, an entry point, a database, or the backend of a route outside add-ons.
+A budget that selects nothing is a problem if a similar workload with several replicas has none.
+
+A single replica is a problem unless it has the strategy Recreate, is a worker without a Service, or belongs
+to an add-on. It always is one if it cannot move to another node or zone. Pods with a negative priority and no
+Service need no redundancy.
+
+A permission of a service account beyond its namespace is a problem, unless it only reads workloads and
+cluster-scoped objects. Probes, requests, image tags, quotas and a third replica are suggestions, unless a
+check measured a failure.
+"""
+
+
+@click.command("findings", epilog=_EPILOG)
 @click.argument("runs", nargs=-1, type=click.Path(path_type=Path), metavar="[RUN]…")
 @options.teams
 @click.option(

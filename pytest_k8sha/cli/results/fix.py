@@ -19,7 +19,32 @@ if TYPE_CHECKING:
     from pytest_k8sha.reports.problems import Problem
 
 
-@click.command("fix")
+_EPILOG = """
+A fix that starts a rollout is offered only if all replicas are ready, the strategy keeps one available, and
+no quota, host port, anti-affinity, minDomains or volume could block a new pod. Pods that are tied to one
+zone, or whose minAvailable no spread can meet, get no spread constraints.
+
+A namespace gets no patch for a quota or for Pod Security `enforce` if a program may create pods there. That
+is assumed if a RoleBinding there gives this permission to a workload, or to an account that cannot create
+Deployments. It is also assumed if a custom resource owns a workload there. A workload with the cluster-wide
+permission counts if it runs there, or has custom resources or pods without an owner there.
+
+A tool in another namespace that may write every kind, such as Argo CD, does not count. With any other
+cluster-wide permission to create pods, the patch is only partly rehearsed.
+
+Rook gets a patch only while Ceph is HEALTH_OK. More monitors or managers need enough matching nodes.
+allowMultiplePerNode: false needs daemons that already run on separate nodes. A third copy or failureDomain:
+host needs a pool with two copies, three failure domains with OSDs, and half of the capacity free afterwards.
+A healthy Longhorn volume gets three replicas if three nodes have one or room for one.
+
+A CloudNativePG or Velero schedule is resumed if it is the only candidate and would work. A backup CronJob is
+resumed if the plan names it, or if it has run on its schedule and its name does not suggest a restore.
+
+With --team, a patch that names the workloads of other teams is hidden.
+"""
+
+
+@click.command("fix", epilog=_EPILOG)
 @click.argument("references", nargs=-1, metavar="[PROBLEM]…")
 @click.option(
     "--out",

@@ -17,7 +17,30 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
 
 
-@click.command("report")
+_EPILOG = """
+With --team or --namespace, a check that failed only for other teams has passed if it finished and passed for
+this team's subjects. It is not evaluated if it lists none of them, or if another team's finding may affect
+this team. It is inconclusive if it ended early, if the record omits findings, or if their owner is unknown. A
+finding that the filter hides never counts as resolved. A NetworkPolicy patch that admits the calls of another
+tenant is left out.
+
+A record lists only 50 passed subjects of a check, so on a large cluster a filtered run shows more passed
+checks than a filtered report.
+
+The owners are unknown if the run could not list the namespaces, or if its release had no teams. Only
+--namespace can filter such a record, and it cannot remove every name of a tenant.
+
+The pass rate is the share of passed results among those that passed, failed or were inconclusive. Coverage is
+the share of all results that passed or failed. Neither counts the checks of systems that are not installed.
+Checks that use several clusters together are listed as "across clusters".
+
+The page's #todo takes the filters q, team, namespace, cluster, severity, consequence and patch. They need
+JavaScript; without it, an entry shows at most 25 problems. A printout has the details only if you opened
+them.
+"""
+
+
+@click.command("report", epilog=_EPILOG)
 @click.argument(
     "records", nargs=-1, required=True, type=click.Path(path_type=Path), metavar="RECORD…"
 )
