@@ -34,51 +34,53 @@ validation:
   unrecognized_links: warn
   anchors: warn
 
+# After the start come the three use cases, and then the four questions.
 nav:
 - Start:
   - Overview: index.md
   - installing.md
   - upgrading.md
-- Tests in CI:
-  - writing-tests.md
-  - charts.md
-  - fault-injection.md
-  - dependencies.md
-  - chaos-mesh.md
-  - lint.md
-  - ci.md
-- Production:
-  - Run the checks:
+  - troubleshooting.md
+- Use cases:
+  - Tests in CI:
+    - writing-tests.md
+    - charts.md
+    - dependencies.md
+    - lint.md
+    - ci.md
+  - Production:
     - tutorial.md
     - production.md
     - permissions.md
     - problems.md
     - reports.md
     - nightly.md
-  - Rehearse on a copy:
     - whatif.md
     - twins.md
-  - Tenancy:
-    - tenancy-models.md
-    - tenant-isolation.md
-    - network-isolation.md
-  - Availability:
-    - availability.md
-    - control-plane.md
-    - network-infrastructure.md
-    - service-meshes.md
-    - monitoring.md
-    - multi-cluster.md
-- Drills and audits:
-  - Plan and report:
+  - Drills and audits:
     - drills.md
     - business-continuity.md
     - audit-evidence.md
-  - Test the recovery:
-    - backups.md
+- Four questions:
+  - Are the tenants isolated?:
+    - tenancy-models.md
+    - tenant-isolation.md
+    - network-isolation.md
+  - Does it survive a lost node or zone?:
+    - availability.md
+    - fault-injection.md
+    - chaos-mesh.md
+    - control-plane.md
     - databases.md
-    - storage.md
+    - network-infrastructure.md
+    - service-meshes.md
+  - Would the standby take over?:
     - failover.md
+    - multi-cluster.md
+    - monitoring.md
+  - Would the data come back?:
+    - backups.md
+    - storage.md
 - Extending:
   - Writing checks: writing-checks.md
   - Supporting another system: writing-systems.md
