@@ -38,7 +38,7 @@ UNAVAILABLE = re.compile(
     r"|--write-kubeconfig"
 )
 """They need a cluster, a bucket, a browser, another program's output, a particular record, or a package."""
-SAMPLE = {"prod": "east", "analytics": "data-0", "2027-12-31": "2999-01-01"}
+SAMPLE = {"prod": "east", "analytics": "data-0", "2027-12-31": "2999-01-01", "DATE": "2999-01-01"}
 """What the sample record has in place of a reader's cluster and namespace, and a date that stays in the future."""
 ONE_REPLICA = WEB.replace("web", "small") + "---\n" + SERVICE % ("small", "small")
 ANSWERS = "lost-pod\nshop\n2m\nAda\nLi\n"
