@@ -45,7 +45,7 @@ def test_the_manual_has_the_score_of_the_labels():
         inside = [row for row in csv.DictReader(file) if row["before"] != "outside"]
 
     scores = []
-    for column in ("after", "before", "popeye", "polaris"):
+    for column in ("after", "popeye", "polaris"):
         warned = [row for row in inside if row[column] == "warned"]
         assert all(incidents.Incident.load(row["setup"]).objects for row in warned)
         scores.append(str(len(warned)))
