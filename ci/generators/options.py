@@ -1,8 +1,9 @@
-"""Generates docs/options.md from the options of pytest, the providers and the command `k8sha`."""
+"""Generates docs/options.md from the options of pytest, the providers, the command `k8sha` and two file types."""
 
 from __future__ import annotations
 
-from typing import Any
+import inspect
+from typing import TYPE_CHECKING, Any, Literal, get_args, get_origin
 
 import click
 
@@ -11,8 +12,44 @@ from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.spec import ClusterSpec, TenantSpec
 from pytest_k8sha.core.settings import ENVIRONMENT
 from pytest_k8sha.core.tables import markdown_table
+from pytest_k8sha.drills import spec as drill
+from pytest_k8sha.faults.chaos import spec as experiment
 from pytest_k8sha.plugin.options import add_options
 from pytest_k8sha.rules.tenancy.models.registry import Models
+
+if TYPE_CHECKING:
+    from pydantic import BaseModel
+    from pydantic.fields import FieldInfo
+
+EXPERIMENT_PARTS: dict[str, type[BaseModel]] = {
+    "Experiment `spec`": experiment.Spec,
+    "Experiment `members`": experiment.Members,
+    "Experiment `nodes`": experiment.Nodes,
+    "Experiment `pods`": experiment.Pods,
+    "Experiment `from`": experiment.OtherSide,
+    "Experiment `calls`": experiment.Calls,
+    "Experiment `manifest`": experiment.Manifest,
+    "Experiment `measure`": experiment.Measure,
+}
+
+DRILL_PARTS: dict[str, type[BaseModel]] = {
+    "Drill": drill.DrillSpec,
+    "Drill `objectives`": drill.Objectives,
+    "Drill `people`": drill.People,
+    "Drill `held`": drill.Held,
+    "Drill `probe`": drill.Probe,
+    "Drill `ledger`": drill.Ledger,
+    "Drill `standby`": drill.Standby,
+    "Step": drill.DrillStep,
+    "Step `experiment` with `lose`": drill.SiteLoss,
+    "Step `wait`": drill.Condition,
+    "Step `snapshot`": drill.Snapshot,
+    "Step `restore`": drill.Restore,
+    "Step `recover`": drill.Recover,
+    "Step `workflow`": drill.Workflow,
+    "Step `manual`": drill.Manual,
+    "Step `manual.findings`": drill.RaisedFinding,
+}
 
 
 def page() -> str:
@@ -50,6 +87,18 @@ def page() -> str:
         "## The command `k8sha`",
         "",
         *command_options(),
+        "## Experiment files",
+        "",
+        "The keys of an [experiment](fault-injection.md#experiments), as in `k8sha schema experiment`.",
+        "Each duration needs a unit, also in a drill, and each percentage needs a `%`.",
+        "",
+        *file_keys(EXPERIMENT_PARTS),
+        *experiment_actions(),
+        "## Drill files",
+        "",
+        "The keys of a [drill](drills.md), as in `k8sha schema drill`.",
+        "",
+        *file_keys(DRILL_PARTS),
     ]
     return "\n".join(lines).rstrip() + "\n"
 
@@ -152,3 +201,50 @@ def keys(models: list[tuple[str, Any]]) -> list[str]:
 
         lines += [f"### {title}", "", *markdown_table(["key", "default", "meaning"], rows), ""]
     return lines
+
+
+def experiment_actions() -> list[str]:
+    """A table of the actions of each block that selects targets."""
+    rows = []
+    for block, actions in experiment.ACTIONS.items():
+        rows += [[f"`{block}`", f"`{action}`", effect] for action, effect in actions.items()]
+
+    return ["### Experiment actions", "", *markdown_table(["block", "action", "effect"], rows), ""]
+
+
+def file_keys(parts: dict[str, type[BaseModel]]) -> list[str]:
+    """A section for each part of a file, with its docstring and its keys as users write them."""
+    lines: list[str] = []
+    for title, model in parts.items():
+        rows = []
+        for name, field in model.model_fields.items():
+            key = field.alias or name
+            rows.append([f"`{key}`", _written_default(model, name), _meaning(field)])
+
+        table = markdown_table(["key", "default", "meaning"], rows)
+        lines += [f"### {title}", "", inspect.getdoc(model) or "", "", *table, ""]
+    return lines
+
+
+def _written_default(model: type[BaseModel], name: str) -> str:
+    """The default of a field as it is written in a file, where a duration has a unit."""
+    if model.model_fields[name].is_required():
+        return "required"
+
+    default = model.model_fields[name].default
+    if not default or not isinstance(default, str | int | float):
+        return ""
+
+    written = model.model_construct().model_dump(mode="json", include={name})
+    return f"`{written[name]}`"
+
+
+def _meaning(field: FieldInfo) -> str:
+    """The description of a field, and its values if it allows only a few."""
+    parts = [field.description] if field.description else []
+
+    for annotation in (field.annotation, *get_args(field.annotation)):
+        if get_origin(annotation) is Literal:
+            values = ", ".join(f"`{value}`" for value in get_args(annotation))
+            parts.append(f"accepts {values}")
+    return "; ".join(parts)

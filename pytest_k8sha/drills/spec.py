@@ -113,7 +113,7 @@ class People(_Part):
     owner: str = Field(
         default="", description="is responsible for the findings (default: the operator)"
     )
-    participants: Texts = Field(default=[])
+    participants: Texts = Field(default=[], description="the other people who take part")
 
     def in_role(self, role: str | None) -> str:
         """Returns the name of the person with a role. Empty if there is none."""
@@ -121,17 +121,29 @@ class People(_Part):
 
 
 class Held(_Part):
-    """When a tabletop took place that is recorded afterwards."""
+    """When a tabletop took place that is recorded afterwards.
+
+    Its steps have no times. A drill that runs or measures anything always has the date on which it ran.
+    """
 
     date: Date = Field(description="the day on which it was held")
     duration: Seconds | None = Field(default=None, description="how long it took")
 
 
 class Objectives(_Part):
-    """The objectives of the service. The defaults come from the BIA. ``excluded`` omits one, and is recorded."""
+    """The objectives of the service. The defaults come from the BIA. ``excluded`` omits one, and is recorded.
 
-    rto: Limit = Field(default=None, description="recovery time objective")
-    rpo: Limit = Field(default=None, description="recovery point objective")
+    The report says whether each objective comes from the BIA or from the drill file, and if the service came back only
+    after the fault had ended.
+    """
+
+    rto: Limit = Field(
+        default=None, description="recovery time objective; it may be stricter than that of the BIA"
+    )
+    rpo: Limit = Field(
+        default=None,
+        description="recovery point objective; it may be stricter than that of the BIA",
+    )
     slo: str = Field(
         default="", description="further objectives, such as 'error_rate < 5%, p99 < 300ms'"
     )
@@ -148,7 +160,16 @@ class _Client(_Part):
 
 
 class Probe(_Client):
-    """Checks whether the service is up. Set one of url, api and ready."""
+    """Checks whether the service is up. Set one of url, api and ready.
+
+    If an outage keeps the drill from passing, the diagnosis covers the failover mechanism, the control plane, and the
+    databases, workloads, pods, budgets and Services in up to four namespaces that the drill names. `namespace` chooses
+    the first, and `ready` limits the diagnosis to its workload. It takes at most 3 seconds for each cluster. The result
+    is `diagnosis` in `--json`, and in the record's line `drill.end`.
+
+    For a pending pod, it names the node selector, node affinity, spread constraint or anti-affinity among the replicas
+    that excludes the remaining nodes. For other reasons, such as capacity, it quotes the scheduler.
+    """
 
     url: str = Field(default="", description="http(s)://…, grpc(s)://…, tcp://… or dns://…")
     expect: str = Field(default="", description="text that the response from the url must contain")
@@ -170,7 +191,10 @@ class Ledger(_Client):
         default="", description="a service that supports PUT URL/BOOK/NUMBER and GET URL/BOOK"
     )
     api: bool = Field(default=False, description="ConfigMaps in a namespace of the drill")
-    database: bool = Field(default=False, description="a table in the database of `namespace`")
+    database: bool = Field(
+        default=False,
+        description="a table in the primary of the database of `namespace`, or in each of its shards in turn",
+    )
     name: str = Field(
         default="", description="the name of that database, if the namespace has several"
     )
@@ -194,7 +218,11 @@ class SiteLoss(_Part):
 
 
 class Standby(_Part):
-    """How to observe whether the standby is cold, warm or hot."""
+    """How to observe whether the standby is cold, warm or hot.
+
+    Without it, the drill can only request the member's URL, so a declared `hot-standby` makes the drill inconclusive.
+    `standby: excluded` turns the observation off, and the report says so.
+    """
 
     services: Texts = Field(
         min_length=1, description="the Services that users depend on, each as NAMESPACE/NAME"
@@ -214,7 +242,21 @@ class Standby(_Part):
 
 
 class Workflow(_Part):
-    """An incident response workflow, from one of file and template."""
+    """An incident response workflow, from one of file and template.
+
+    Other objects in `file` are not applied, and `template` can also name a CronWorkflow. An unknown name in
+    `parameters` is refused, because the workflow would act on its default.
+
+    With `webhook`, the step points that parameter to a pod of its own, which needs real nodes, and requires a request.
+    That does not show what the request contains, or that your chat service accepts it.
+
+    With `expect: failure`, the step passes if the workflow fails and the service stays down. Then exclude the RTO, and
+    repair the service in a later step.
+
+    The step is inconclusive if no request failed before the workflow, or if a `ttlStrategy` does not leave the finished
+    workflow for a few seconds. A workflow that has not ended within the step's `timeout` is deleted at once, and the
+    others at the end of the drill.
+    """
 
     file: Path | None = Field(default=None, description="a manifest with one workflow")
     template: str = Field(
@@ -258,7 +300,10 @@ class Snapshot(_Part):
 
 
 class Restore(_Part):
-    """A restore from one of snapshot, etcd and manifests."""
+    """A restore from one of snapshot, etcd and manifests.
+
+    It compares each key or object with the backup, and waits for the outcome of the restore.
+    """
 
     snapshot: str = Field(default="", description="the name of an earlier snapshot step's backup")
     etcd: Path | None = Field(default=None, description="a snapshot file of this cluster's etcd")
@@ -268,7 +313,10 @@ class Restore(_Part):
 
 
 class Recover(_Part):
-    """The recovery of a database's backup into a temporary server on this machine."""
+    """The recovery of a database's backup into a temporary server on this machine.
+
+    It needs no cluster, and must meet the objectives of the restore plan.
+    """
 
     plan: Path = Field(description="the restore plan")
     backup: Text = Field(description="the name of a backup in the plan's section `postgres`")
@@ -314,45 +362,76 @@ class DrillStep(_Part):
         default="", description="for apply, wait, workflow, verify, and the restore of manifests"
     )
     target: Seconds | None = Field(
-        default=None, description="the planned duration; a longer one is a deviation"
+        default=None,
+        description="the planned duration; a longer one is a deviation, and does not change the verdict",
     )
     timeout: Seconds = Field(
-        default=600.0, gt=0, description="the maximum time that the step waits"
+        default=600.0,
+        gt=0,
+        description="the longest wait for an answer, a condition, a program or the recovery; apply, snapshot and "
+        "restore steps always run to completion",
     )
     event: Literal["fault", "alarm", "decision"] | None = Field(
-        default=None, description="the timeline event to record"
+        default=None,
+        description="the timeline event to record; `fault` marks a command or manual step as a fault, which counts "
+        "only if a request fails",
     )
     experiment: Annotated[Spec | SiteLoss | Path | None, _by_form(_experiment_form)] = Field(
         default=None,
         description="the spec of an experiment, its file, or a loss of the failover plan",
     )
-    apply: Path | None = Field(default=None, description="manifests, a kustomization or a chart")
-    wait: Annotated[Seconds | Literal["recovery"] | Condition | None, _by_form(_wait_form)] = None
-    query: SteadyQuery | None = None
-    snapshot: Snapshot | None = None
-    restore: Restore | None = None
-    switch: Text | None = Field(
-        default=None, description="a member of the failover plan, or `failback`"
+    apply: Path | None = Field(
+        default=None,
+        description="manifests, a kustomization or a chart; new objects are deleted at the end, and changes to "
+        "existing ones are kept",
     )
-    workflow: Workflow | None = None
+    wait: Annotated[Seconds | Literal["recovery"] | Condition | None, _by_form(_wait_form)] = Field(
+        default=None, description="a duration, the recovery of the service, or a state of an object"
+    )
+    query: SteadyQuery | None = Field(
+        default=None, description="a PromQL query, and the value to wait for"
+    )
+    snapshot: Snapshot | None = Field(default=None, description="takes a backup")
+    restore: Restore | None = Field(default=None, description="restores a backup")
+    switch: Text | None = Field(
+        default=None,
+        description="a member of the failover plan, or `failback`; the teardown always moves the service back",
+    )
+    workflow: Workflow | None = Field(
+        default=None, description="starts an incident response workflow"
+    )
     verify: Texts | None = Field(
-        default=None, min_length=1, description="ids of checks, or pytest node ids"
+        default=None,
+        min_length=1,
+        description="ids of checks, or pytest node ids; a skipped test is inconclusive. The first verify step creates "
+        "the cluster's `tenants`. Providers and engines from pytest plugins are not available",
     )
     command: Argv | None = Field(
-        default=None, min_length=1, description="a program and its arguments; no shell"
+        default=None,
+        min_length=1,
+        description="a program and its arguments, without a shell; it fails on a non-zero exit code. `KUBECONFIG` "
+        "points to the step's cluster, whose ceiling applies. If the drill gets a SIGKILL, the program is "
+        "killed too, but not a daemon with a session of its own",
     )
-    manual: Manual | None = None
-    notify: Text | None = Field(default=None, description="a message to the drill's receivers")
+    manual: Manual | None = Field(default=None, description="asks a question")
+    notify: Text | None = Field(
+        default=None,
+        description="a message to the drill's receivers; a failed delivery is a deviation",
+    )
     parallel: list[DrillStep] | None = Field(
-        default=None, min_length=1, description="steps that run at the same time"
+        default=None,
+        min_length=1,
+        description="steps that run at the same time; if one does not pass, the others are stopped",
     )
     during: list[DrillStep] = Field(
         default=[], description="steps that run while the experiment's fault is active"
     )
     rollback: list[DrillStep] = Field(
-        default=[], description="steps that undo this one when the drill does not pass"
+        default=[],
+        description="steps that undo this one; if the drill does not pass, those of all started steps run in reverse "
+        "order",
     )
-    recover: Recover | None = None
+    recover: Recover | None = Field(default=None, description="recovers a PostgreSQL backup")
 
     @property
     def kinds(self) -> list[str]:
@@ -378,7 +457,23 @@ class DrillStep(_Part):
 
 
 class DrillSpec(_Part):
-    """A drill file. Paths are relative to its folder."""
+    """A drill file. Paths are relative to its folder.
+
+    The record lists the BIA, the fleet, plans, manifests, kustomizations with their local bases, charts, experiments,
+    workflows, backups, tests, scripts, and the files that are arguments of a command. It does not list what a script, a
+    test or a provider opens by itself, or programs on the `PATH`. A file that changes during the drill is a deviation,
+    unless it is only a command's argument or part of an image build.
+
+    The record has the digest of each file, with these exceptions:
+
+    - It has only the path of what is unreadable or would delay the drill: a file above 1 GiB, a folder with more than
+      2,000 entries, a subfolder that is a symbolic link, and the files that remain after 30 seconds of reading.
+    - A digest would confirm a guessed password. So it has only the path of a kubeconfig, key, token or `.env` file, of
+      a source of a `secretGenerator`, and of a file with a single word.
+    - In a file of up to 4 MiB, the values of Secrets and of fields such as `password` are masked first.
+
+    In a comparison with a record of an earlier release, the files and the sources of the objectives are *unknown*.
+    """
 
     name: str = Field(
         default="", pattern=r"^\w[\w .-]{0,62}$", description="default: the name of the file"
@@ -395,8 +490,8 @@ class DrillSpec(_Part):
         default=None, description="the business impact analysis with the service's objectives"
     )
     objectives: Objectives = Objectives()
-    scope: Texts = Field(default=[])
-    exclusions: Texts = Field(default=[])
+    scope: Texts = Field(default=[], description="what the drill covers, for the report")
+    exclusions: Texts = Field(default=[], description="what the drill leaves out, for the report")
     people: People
     held: Held | None = Field(
         default=None, description="for a tabletop that is recorded afterwards"
@@ -410,12 +505,16 @@ class DrillSpec(_Part):
     failover: str = Field(
         default="", description="a failover plan, or `example` for the bundled example service"
     )
-    standby: Annotated[Standby | Literal["excluded"] | None, _by_form(_standby_form)] = None
+    standby: Annotated[Standby | Literal["excluded"] | None, _by_form(_standby_form)] = Field(
+        default=None, description="the Services that show whether the standby is cold, warm or hot"
+    )
     values: dict[str, str] = Field(
         default={}, description="fill `${name}` in the manifests of apply steps"
     )
-    probe: Probe | None = None
-    ledger: Ledger | None = None
+    probe: Probe | None = Field(default=None, description="measures the outage, and so the RTO")
+    ledger: Ledger | None = Field(
+        default=None, description="measures the lost data, and so the RPO"
+    )
     abort: Texts = Field(
         default=[], description="conditions such as 'downtime > 2m' or 'error_rate > 50% over 30s'"
     )
@@ -424,17 +523,20 @@ class DrillSpec(_Part):
         default=[], description="steps that must pass before and after `steps`"
     )
     steps: list[DrillStep] = Field(min_length=1)
-    notify: Texts = Field(default=[], description="receivers, each as env:VARIABLE or file:PATH")
+    notify: Texts = Field(
+        default=[],
+        description="receivers of the start, abort and verdict, each as env:VARIABLE or file:PATH",
+    )
     improvements: Path | None = Field(
         default=None, description="the file in which findings are opened as improvements"
     )
     verifies: Texts = Field(
-        default=[], description="ids of the improvements that this drill verifies"
+        default=[], description="ids of the improvements that this drill closes if it passes"
     )
     scheduled: str = Field(
         default="", description="the drill's name in the calendar, where it differs"
     )
-    next_date: Date | None = None
+    next_date: Date | None = Field(default=None, description="the day of the next drill")
     retention: str = Field(default="", description="how long the evidence is kept")
 
     @property

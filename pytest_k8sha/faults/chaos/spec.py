@@ -126,7 +126,11 @@ class Selector(_Model):
 class Choice(_Model):
     """How many of the matching targets to select. The default is all of them."""
 
-    count: int | None = Field(None, ge=1, description="the number of targets, chosen by the seed")
+    count: int | None = Field(
+        None,
+        ge=1,
+        description="the number of targets, chosen by the seed; if fewer match, there are no targets",
+    )
     percent: Percent | None = Field(
         None, description="the percentage of targets, rounded up, chosen by the seed"
     )
@@ -166,7 +170,7 @@ class Nodes(Choice):
 
     names: tuple[str, ...] = Field((), description="only these nodes")
     zone: str = Field("", description="all nodes of this zone (topology.kubernetes.io/zone)")
-    selector: Selector = Selector()
+    selector: Selector = Field(default=Selector(), description="a label selector")
 
 
 class Pods(Choice):
@@ -178,12 +182,24 @@ class Pods(Choice):
     names: tuple[str, ...] = Field(
         (), description="only these pods; write NAMESPACE/NAME if a name is ambiguous"
     )
-    selector: Selector = Selector()
-    container: str = Field("", description="the container in each pod, for container-kill")
+    selector: Selector = Field(default=Selector(), description="a label selector")
+    container: str = Field(
+        "",
+        description="for container-kill and freeze: the container in each pod (default: the first)",
+    )
 
 
 class OtherSide(_Model):
-    """What the targets of a partition can no longer reach, and be reached by."""
+    """What the targets of a partition can no longer reach, and be reached by.
+
+    Clients and kubelet probes still reach the targets. TCP connections from each target must succeed before the fault,
+    and time out during it. The addresses are resolved once, so a pod that is recreated meanwhile is on neither side.
+    Pods with `hostNetwork` are refused.
+
+    On kind, iptables rules are added to the pod's network namespace. Other clusters need Chaos Mesh, which ends the
+    partition after one hour if the run cannot. There the measurement needs `pods/exec`, and in the pod `bash` with
+    `timeout`, `nc`, `python3` or `agnhost`. An open watch on the API server can then receive one more event.
+    """
 
     pods: Pods | None = Field(None, description="all pods that match, except the targets")
     api_server: bool = Field(
@@ -238,7 +254,25 @@ class Calls(_Model):
 
 
 class Measure(_Model):
-    """A command, run in a pod, that verifies the effect of a fault for which there is no built-in meter."""
+    """A command, run in a pod, that verifies the effect of a fault for which there is no built-in meter.
+
+    In a Chaos Mesh manifest, it is the annotation `k8sha.dev/measure`. These faults are measured without it:
+
+    - pod-kill and container-kill: the pod's uid or the container's id has changed.
+    - pod-failure: the pod is not ready.
+    - A partition, and 100% packet loss: requests to the pod through the API server get no response.
+    - A partition with a `target`: connections between both sides to a declared TCP port fail. The container needs
+      `agnhost`, `nc`, `bash`, `python3` or `wget`.
+    - A delay of 10 ms or more without a `target`: requests through the API server are slower by half of it or more.
+    - HTTPChaos for GET requests to a path: they fail, are delayed, or get a different response.
+    - TimeChaos of 3 s or more: the `Date` header of responses on the first TCP port of each container. Without that
+      header, give a command. Do not use `date`, because a newly started program sees the correct time.
+    - StressChaos: the pod's CPU and memory usage, as the kubelet reports it. Memory stress needs a `size`, and a
+      percentage needs a container limit.
+    - A Schedule or Workflow: each child fault is measured once, within `proveWithin`.
+
+    A response that also changes without the fault does not count as an effect.
+    """
 
     command: tuple[str, ...] = Field(
         min_length=1, description="the command and its arguments; no shell"
@@ -264,7 +298,10 @@ class Measure(_Model):
 
 
 class Manifest(Choice):
-    """The manifest of a chaos engine. It defines the fault and its targets."""
+    """The manifest of a chaos engine. It defines the fault and its targets.
+
+    The object's API group selects the engine. A Chaos Mesh object uses its `mode` in place of `count` and `percent`.
+    """
 
     object: dict[str, Any] = Field(description="the complete manifest for the engine")
     measure: Measure | None = Field(
@@ -313,13 +350,15 @@ class Spec(_Model):
     """The fault, its targets, its duration and its safety limits."""
 
     action: str = Field(
-        description="the fault; docs/fault-injection.md lists the actions of each block"
+        description="the fault; the block that selects the targets determines which actions exist"
     )
-    members: Members | None = None
-    nodes: Nodes | None = None
-    pods: Pods | None = None
-    calls: Calls | None = None
-    manifest: Manifest | None = None
+    members: Members | None = Field(
+        default=None, description="selects components of the control plane"
+    )
+    nodes: Nodes | None = Field(default=None, description="selects nodes")
+    pods: Pods | None = Field(default=None, description="selects pods")
+    calls: Calls | None = Field(default=None, description="selects the calls of one workload")
+    manifest: Manifest | None = Field(default=None, description="an object of a chaos engine")
     latency: Seconds | None = Field(None, description="for `delay`: the one-way latency")
     other_side: OtherSide | None = Field(
         None, description="for a `partition` of pods: the other side", alias="from"
