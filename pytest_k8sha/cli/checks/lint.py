@@ -97,8 +97,8 @@ def lint(
     `helm template CHART | k8sha lint -`. Pass manifests that are deployed together in one call.
 
     Exit code 2 when an input cannot be read, 1 with errors, 5 when there was nothing to check, else 0. With --fail-on
-    broken, --baseline or --since, the output is short, and the exit code is 2 when a path does not exist, 1 when a
-    finding fails, 5 when there are manifests and none could be checked, else 0.
+    broken, --baseline or --since, the output is short, and the exit code is 2 when a path or the revision does not
+    exist, 3 when git fails, 1 when a finding fails, 5 when there are manifests and none could be checked, else 0.
     """
     from pytest_k8sha.core.runtime import garbage_collection
     from pytest_k8sha.rules.lint import fixes

@@ -20,6 +20,61 @@ PREFACE = """\
 
 [`k8sha lint`](lint.md) applies these rules in addition to the [checks](checks.md) that run on manifests. The ids never
 change. A finding can have another severity and a more specific remedy than its rule. `ci/docs` generates this page.
+
+### What counts as broken
+
+`--fail-on broken` fails on:
+
+- the errors of these rules, except those about wide access or a setting without effect;
+- the errors of checks whose [cause](problems.md) is broken, such as a route to a missing Service;
+- a field that is misspelt or in the wrong place. Any other unknown field may belong to a newer Kubernetes;
+- the warnings whose consequence is certain, such as a key that the referenced ConfigMap lacks, or a node port that one
+  chart claims twice.
+
+### What the rules read
+
+Some rules also read Prometheus' configuration and rules, the values of vcluster, Cilium and Calico, `haproxy.cfg` and
+`keepalived.conf`, as plain files and in ConfigMaps. Any other file that you pass by name must contain Kubernetes
+objects, or be a file for istioctl, kind or kubeadm. Otherwise it gets LNT-002. In a folder, it is skipped.
+
+A script is parsed, and never run. The rules follow `sh -c`, here-documents, functions that are called once and
+variables with one literal value, but not `kubectl exec`. A script that cannot be parsed, or that has more than 200,000
+characters or 2,000 commands, is listed under `unknown`.
+
+The rules know these images, from their public registries: `postgres`, `mysql`, `mariadb`, `mongo`, `redis`,
+`valkey/valkey`, `minio/minio`, `minio/mc`, `thanos`, `amazon/aws-cli`, `curlimages/curl`, `alpine`, `busybox`, `debian`
+and `ubuntu`. That knowledge comes from their Dockerfiles and issue trackers; the images were not run. A rule is silent
+if anything else could explain the manifest: another image or registry, a script that installs packages or sources a
+file, `envFrom` with a Secret, or a ConfigMap or role that is not in the manifests.
+
+A port named `metrics`, `monitoring` or `health` is taken to serve only metrics. A workload with any other port is
+treated as serving user requests.
+
+A Service, budget or NetworkPolicy that selects no pod is an error if a workload has its name or nearly has its labels.
+Otherwise it is a warning, because another chart may deploy the pods. Helm hooks are skipped.
+
+### What is not rendered
+
+These are listed as not checked, and are not errors:
+
+- a remote base or dependency, a plugin, or `helmCharts`;
+- a chart that needs a value from its user, from a Secret or from a URL;
+- a missing file that `.gitignore` or `.gitmodules` covers, or for which there is a `NAME.example`;
+- input whose program is missing, is too old, needs more than 60 seconds, or prints more than 32 MiB.
+
+`--since` lints the revision in a temporary folder, without its submodules.
+
+### What is not fixed
+
+The fixes of AVL-WRK-006 and AVL-SPR-002 are left out if something could block the rollout, such as required
+anti-affinity, and the remedy then names the obstacle. `--fix` never writes `maxUnavailable: 0`, because manifests
+cannot show that the cluster has room for a surge pod. It does not change a document with YAML anchors, with a variable
+in a numeric field, or with SOPS metadata.
+
+### Findings in JSON
+
+Each finding has `id`, `cause`, `broken` and, with an earlier result, `new`. The cause of an LNT rule is its id in lower
+case. Accepted findings are under `accepted`. `renderable` lists the charts and kustomizations that rendered.
 """
 
 

@@ -28,7 +28,9 @@ REFUSED = Rule(
     "LNT-002",
     "error",
     "An object that the API server rejects",
-    "A field is missing, has an invalid value, or contradicts another, so the object or its pods cannot be created.",
+    "A field is missing, has an invalid value, or contradicts another, so the object or its pods cannot be created. "
+    "The rule accepts a value with a variable, and what a feature gate or a newer release allows. In a file that "
+    "looks like a patch, it checks only types and required fields.",
     "correct the field",
     fix="adds or removes the quotes around a number, and puts a single word in a list",
 )

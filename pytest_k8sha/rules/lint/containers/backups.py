@@ -25,7 +25,8 @@ HIDDEN_FAILURE = Rule(
     "LNT-005",
     "error",
     "A script that reports a failed backup as a success",
-    "The Job completes, no alert fires, and an empty or truncated dump replaces a good one.",
+    "The Job completes, no alert fires, and an empty or truncated dump replaces a good one. The rule finds a pipe "
+    "without `pipefail`, a missing `set -e`, and `|| true` after a dump or an upload.",
     "run the script with bash, and start it with set -eo pipefail",
 )
 

@@ -20,7 +20,8 @@ CLEANUP = Rule(
     "LNT-013",
     "warning",
     "A cleanup of snapshots that deletes too much, or frees nothing",
-    "It deletes the snapshots of other volumes, or the snapshots stay in the storage system.",
+    "It deletes the snapshots of other volumes, or the snapshots stay in the storage system. The rule finds a cleanup "
+    "of all VolumeSnapshots of a namespace, and one whose class retains them.",
     "select the snapshots by label, and use a class with deletionPolicy: Delete",
 )
 

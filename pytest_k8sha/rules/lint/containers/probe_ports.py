@@ -21,7 +21,8 @@ PROBE_PORT = Rule(
     "LNT-123",
     "error",
     "A probe of a port on which the container does not listen",
-    "The pod never becomes ready, or is restarted again and again.",
+    "The pod never becomes ready, or is restarted again and again. It is an error if a setting such as `--listen` or "
+    "`PORT` confirms the declared port, and no sidecar or unread file can open another. Otherwise it is a warning.",
     "probe the port on which the program listens",
 )
 

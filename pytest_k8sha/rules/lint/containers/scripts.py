@@ -28,14 +28,16 @@ MISSING_PROGRAM = Rule(
     "LNT-006",
     "error",
     "A program that the image does not contain",
-    "The script fails, or the probe never passes.",
+    "The script fails, or the probe never passes. Examples are `aws` in `postgres`, `mongo` in `mongo:6`, `mysqldump` "
+    "in `mariadb:11`, `hostname` in `mysql:8`, and `bash` in `alpine`.",
     "use an image that contains the program",
 )
 UNDEFINED = Rule(
     "LNT-008",
     "warning",
     "A script that uses a variable that nothing defines",
-    "The shell replaces it with an empty string.",
+    "The shell replaces it with an empty string. The `postBuild` of a rendered Flux Kustomization also empties a "
+    "script's own `${NAME}`.",
     "add the variable to the container's env",
 )
 LOGGED_SECRET = Rule(

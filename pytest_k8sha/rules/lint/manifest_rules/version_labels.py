@@ -21,8 +21,11 @@ VERSION_LABEL = Rule(
     "LNT-122",
     "warning",
     "A chart or application version in a selector or a claim template",
-    "The selector and the claim templates of a workload are immutable, so the API server refuses the next version. "
-    "A Service that selects the version drops all old pods before a new one is ready.",
+    "The selector and the claim templates of a workload are immutable, so the API server refuses the next version. A "
+    "Service that selects the version drops all old pods before a new one is ready. The rule finds a value such as "
+    "`1.2`, `web-1.2.3` or a commit hash in `helm.sh/chart`, `chart` and `app.kubernetes.io/version`, and in any "
+    "other label that has the version of the chart, the application or an image. It accepts a track such as `version: "
+    "v1`, a workload with the version in its name, and selectors that tell two versions of a workload apart.",
     "remove the label from this field. That is itself a change to an immutable field: where the workload is installed, "
     "delete it with `kubectl delete --cascade=orphan`, which keeps its pods and claims, and then upgrade",
 )

@@ -43,7 +43,8 @@ UNRESOLVED = Rule(
     "LNT-115",
     "warning",
     "A reference to an object that is missing, is of another kind, or cannot be used from this namespace",
-    "The API server accepts the reference, and the object that has it does not work.",
+    "The API server accepts the reference, and the object that has it does not work. A missing target is reported "
+    "only if the files show a sign of a mistake, such as a similar name.",
     "correct the reference",
 )
 CLAIMED_TWICE = Rule(

@@ -32,7 +32,8 @@ UNREADABLE = Rule(
     "error",
     "A file whose manifests cannot be read",
     "It does not exist, is not YAML, or is a template that has not been rendered. Nothing in it was checked; the exit "
-    "code is 2.",
+    "code is 2. A variable in a numeric or boolean field is evaluated with its default, as in `${replicas:=3}`, and "
+    "is a finding without one.",
     "correct the file, render it, or exclude it",
 )
 CONFIGURATION_GROUPS = ("kubeadm.k8s.io/", "kubelet.config.k8s.io/", "kubeproxy.config.k8s.io/")

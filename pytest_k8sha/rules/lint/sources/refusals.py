@@ -19,7 +19,9 @@ NOT_RENDERABLE = Rule(
     "LNT-121",
     "error",
     "A chart or kustomization that helm or kustomize refuses",
-    "Nothing in it can be deployed, and none of its objects was checked.",
+    "Nothing in it can be deployed, and none of its objects was checked. A failure that may come from a missing "
+    "value, as in a chart that uses `lookup`, is broken only if the revision of `--since` or the baseline rendered. "
+    "Values are not validated against a schema that refers to another document, because helm would download it.",
     "render it by hand to see the program's error, and correct that",
 )
 

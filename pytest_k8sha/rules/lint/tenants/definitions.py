@@ -25,14 +25,16 @@ SCHEMA = Rule(
     "LNT-084",
     "error",
     "A custom resource that does not match its CustomResourceDefinition",
-    "The API server rejects the object, or drops the field.",
+    "The API server rejects the object, or drops the field. Patterns and CEL rules are not evaluated.",
     "correct the field",
 )
 DEFINITION = Rule(
     "LNT-085",
     "error",
     "A CustomResourceDefinition that is rejected, or whose status is not protected",
-    "The kind is not served, or each user who may write an object may also write its status.",
+    "The kind is not served, or each user who may write an object may also write its status. The rule finds a "
+    "definition with a wrong name, without exactly one storage version, without the status subresource, or in one "
+    "file with its objects.",
     "correct the definition",
 )
 

@@ -35,14 +35,17 @@ NOT_ENFORCED = Rule(
     "LNT-080",
     "error",
     "A quota, limit or Pod Security label that does not take effect",
-    "The API server rejects the object or never enforces it, so the namespace has no such limit.",
+    "The API server rejects the object or never enforces it, so the namespace has no such limit. Examples are a "
+    "ResourceQuota with a scope and `services`, a LimitRange whose values are out of order or whose defaults exceed "
+    "its ratio, and a Pod Security label that is invalid or only warns.",
     "correct the field",
 )
 REJECTED = Rule(
     "LNT-111",
     "error",
     "A pod that a ResourceQuota, a LimitRange, Pod Security, an admission policy or the kubelet rejects",
-    "The API server accepts the workload, but none of its pods starts.",
+    "The API server accepts the workload, but none of its pods starts. The rule compares one pod with a quota, not "
+    "all replicas.",
     "change the pod template, after testing that the program runs that way, or relax the restriction",
 )
 

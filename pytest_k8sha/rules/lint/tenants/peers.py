@@ -32,7 +32,10 @@ PEERS = Rule(
     "LNT-081",
     "warning",
     "A NetworkPolicy rule that selects other pods or ports than it seems to",
-    "The policy drops traffic that the pods need, such as DNS, or allows connections with other tenants.",
+    "The policy drops traffic that the pods need, such as DNS, or allows connections with other tenants. The rule "
+    "finds the label `name`, which Kubernetes does not set; a peer whose two selectors are separate list items; DNS "
+    "for only one protocol; an empty `namespaceSelector`; rules that `policyTypes` leaves out; and a Service's port "
+    "instead of the pods'.",
     "select each peer by kubernetes.io/metadata.name and by the labels of its pods",
     not_broken=("all-namespaces",),
 )
