@@ -89,6 +89,7 @@ def page() -> str:
         HEAD.rstrip(),
         *_plugin(),
         *(block for section in sections.values() for block in section),
+        *_files_of_causes(),
     ]
     return "\n\n".join(block for block in blocks if block) + "\n"
 
@@ -100,6 +101,7 @@ def _value(module: str, name: str) -> Any:
 def _plugin() -> Iterator[str]:
     """The sections about fixtures, markers and hooks."""
     from pytest_k8sha.plugin import hookspecs, options
+    from pytest_k8sha.plugin.searches.fault_search import SearchSpec
 
     yield "## Fixtures"
     yield from _fixtures()
@@ -109,9 +111,27 @@ def _plugin() -> Iterator[str]:
         call, _, text = marker.partition("): ")
         yield f"- `@pytest.mark.{call})`: {text}."
 
+    # The first paragraph describes the class, which is private.
+    _, _, search_details = (inspect.getdoc(SearchSpec) or "").partition("\n\n")
+    yield "### `k8sha_search`"
+    yield _text(search_details)
+
     yield "## Hooks"
     yield "A `conftest.py` or another plugin can implement these."
     yield from _members(_definitions(_source(hookspecs.__name__)))
+
+
+def _files_of_causes() -> Iterator[str]:
+    """The section about the keys that a file of causes has, besides the arguments of `Cause`."""
+    from pytest_k8sha.reports.problems.cause_table import Cause
+
+    yield "## `causes.toml`"
+    yield "Each table is named after a cause. It has the fields of [`Cause`](#cause) except `code`, and these keys:"
+
+    statement, _ = _definition("Cause", Cause)
+    for key, (node, text) in _definitions(statement).items():
+        if isinstance(node, ast.AnnAssign) and text:
+            yield f"- `{key}`<br>\n" + textwrap.indent(_text(text), "    ")
 
 
 def _fixtures() -> Iterator[str]:

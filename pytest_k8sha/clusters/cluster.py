@@ -152,6 +152,8 @@ class Cluster(
             version = cluster.client.get("/version")["gitVersion"]
 
         Raises `UsageError` if the impact ceiling is raised without the matching uid.
+
+        ``get`` reads any path of the API, and returns JSON as dictionaries and anything else as text.
         """
         context = kubeconfig.load(self.state.kubeconfig or None, self.state.context or None)
         client = Client(
@@ -249,6 +251,19 @@ class Cluster(
             config_maps = cluster.resource("v1", "ConfigMap")
             config_maps.create({"metadata": {"name": "flags"}}, cluster.namespace)
             config_maps.patch("flags", {"data": {"sale": "on"}}, cluster.namespace)
+
+        Objects are plain dictionaries, and the kind can be a custom one. The operations are:
+
+        - ``get(name, namespace)`` raises `ApiError` with the status 404 for a missing object. ``find`` returns None.
+        - ``list(namespace, labels=…, fields=…)`` reads all namespaces if none is given.
+        - ``create(body, namespace)``, ``replace`` and ``apply`` (server-side) return the stored object.
+        - ``patch(name, patch, namespace)`` sends a merge patch. For a JSON patch, pass a list and
+          ``content_type="application/json-patch+json"``.
+        - ``delete(name, namespace)`` deletes in the background.
+        - ``watch(namespace, timeout=30)`` yields events with ``type`` and ``object``. The first has the type
+          ``RELISTED``, and the list of existing objects.
+
+        Writes take ``dry_run=True``. A request above the impact ceiling raises `ImpactRefused`, and is not sent.
         """
         return self.client.resource(api_version, kind)
 
@@ -393,6 +408,8 @@ class Cluster(
 
         With ``build`` it is first built from the Dockerfile in that folder. Images that a manifest names are copied
         automatically when it is applied.
+
+        The terminal shows a line for each image that is copied, except from the workers of pytest-xdist.
         """
         self.node_images.load(image, Path(build) if build else None)
 
@@ -419,6 +436,23 @@ class Cluster(
         Raises `FileProblems` before anything is sent, `ApiError` for the first rejected object, and `WaitTimeout`
         if a new kind is not served in time. A misspelt argument raises `UsageError`. Any other unused value gives a
         warning, and so do manifests without an object.
+
+        After the test, the new objects in its namespace and in those of tenants are deleted. Others stay until the run
+        ends. Changes to objects that already existed are kept, except in the namespaces of tenants.
+
+        A placeholder gives a string, except in the replicas, ports, seconds and similar integer fields of built-in
+        kinds. A ``${…}`` without a value stays as it is. An entry of ``images`` that no container has is an error.
+
+        A chart is rendered, not installed as a release. Its install hooks are applied as ordinary objects, and other
+        hooks are skipped. ``.Capabilities`` has the cluster's version and APIs, the chart's own CRDs, and the built-in
+        API versions of ``helm template``; ``lookup`` returns nothing. The release is named after the chart's folder.
+        For a package, or a folder name that is not a DNS label, it has the name in ``Chart.yaml``.
+
+        It does not wait for pods. The next check, traffic or fault of the test waits for the applied Deployments,
+        StatefulSets, DaemonSets, ReplicaSets and pods: up to two minutes, or 40 s before checks without a fault. That
+        wait happens once, and ends early for a workload that is deleted, paused or certain not to start. A workload
+        that is not ready is named in the log, in the report under *Tables*, and in the message of a check that does not
+        pass.
         """
         frame = sys._getframe(1)  # noqa: SLF001 - relative paths start at the caller's file
         caller = Path(frame.f_code.co_filename).parent

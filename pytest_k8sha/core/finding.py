@@ -101,6 +101,10 @@ class Finding:
     A failed finding is identified by its check, its ``name`` and ``code``, the cause code: ``single-replica``, or with
     the Kubernetes values that distinguish two findings, ``missing-request:cpu``. A code never changes. ``name`` is
     needed only where ``subject`` has parts that change, such as the nodes of pods.
+
+    A finding without a code is identified by ``cause``, or else by its message, ignoring pod names, dates and measured
+    values. When you add a code, keep the message unchanged while exceptions without that code exist. For a bundled
+    check, also add the message to ``pytest_k8sha/reports/legacy_findings.toml``.
     """
 
     subject: str

@@ -344,6 +344,15 @@ def invariant(_k8sha: Session, request: pytest.FixtureRequest) -> Callable[..., 
             @invariant
             def the_namespace_is_empty():
                 assert not cluster.resource("v1", "Pod").list(namespace)
+
+    The search is inconclusive if the function raises an error other than a failed assertion, a violation does not occur
+    again, a fault on a write affects no call, or the test states the invariant after its requests. If an invariant
+    stays violated, the search reports the first violation and ends.
+
+    Faults also affect the counts that the test reads before its request, and the output lists the runs that end there.
+    To avoid them, read the counts from the service that stores them.
+
+    A fixture can state an invariant too. Without a search, it is checked once, after the test function.
     """
     from pytest_k8sha.plugin.searches.invariants import invariants_of
 
@@ -398,6 +407,9 @@ def diagnostics(_k8sha: Session, cluster: Cluster, request: pytest.FixtureReques
         def test_the_state_of_the_system_namespace(diagnostics):
             for section, lines in diagnostics("kube-system").items():
                 print(section, lines)
+
+    When a test fails, the terminal shows the log of the least healthy pod on each cluster that it used. A pod that got
+    a request or a forwarded port comes first.
     """
     from pytest_k8sha.plugin.fixture_support.fixture_helpers import Diagnostics
 

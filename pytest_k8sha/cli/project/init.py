@@ -133,6 +133,9 @@ def init(folder: Path, *, source: Path | None, ci: str | None, package: str | No
     until the workloads are ready, and sends the requests of their probes. Another job lints the manifests, and fails
     only on what is broken. If there are Helm charts, a third job upgrades those that changed. Existing files
     are not changed.
+
+    Next to the test, pytest.ini selects the cluster, and conftest.py keeps the test out of your other runs of pytest.
+    If the first chart cannot be rendered as it is, or has no workload, only the job for charts is written.
     """
     from pytest_k8sha.cli.project.repository import Repository, chosen_source
 

@@ -42,6 +42,12 @@ class FaultBlocks(ResilienceVerbs):
 
         Kubernetes neither restarts nor replaces it. On kind its containers get SIGKILL, and on other clusters the
         kubelet stops them. On simulated nodes the pod is deleted.
+
+        To keep the pod down, its containers get an invalid image name, which admission policies must allow.
+
+        At the end of the block, this and each other fault stays until running traffic has recovered, or has missed a
+        time limit of its objective. That wait ends after 30 s, unless the objective allows more. If the block raises,
+        the fault is undone at once. The test fails if the fault hits no pod of the workload.
         """
         return self._fault_block(
             "pod_lost", lambda faults: faults.pod_lost(self._ready_workload(reference, namespace))

@@ -41,6 +41,19 @@ class TrafficStats(Protocol):
         with cluster.traffic("service/shop") as users:
             cluster.restart("deployment/shop")
         assert users.failed == 0
+
+    The block starts when the workloads behind the Service are rolled out, and requests have succeeded for one second.
+    After it, the traffic continues until rollouts are complete, old pods have terminated, and three more seconds have
+    passed. If requests still fail, it continues for up to one more minute.
+
+    A redirect counts as a failure. Requests that fail after a fault is undone, as in a failback, add to the downtime,
+    and their recovery is timed from the undo. An objective for ``recovery`` needs a fault in the block, or a change to
+    the test's pods or Services. For a limit below 2 s, the default ``timeout`` and ``rate`` are adapted.
+
+    The result is inconclusive if the sending process died, 10% of the requests were sent late, or none was sent for one
+    second. Without an objective, printing the results does not count as reading them.
+
+    If the test's fault begins outside the block, the objective is inconclusive.
     """
 
     @property
@@ -172,6 +185,19 @@ class ResilienceVerbs(Verbs):
 
         Raises `Inconclusive` if requests fail before the block, or were not sent continuously, if the objective can
         be neither confirmed nor refuted, and if the standby never served.
+
+        Each request is a GET on a new connection, to the Service's load balancer or else to its node port. If the
+        Service has no node port, or would pin one client to some of its pods, a temporary copy of the Service tracks
+        its selector and port. With ``standby``, the first cluster has half of ``timeout`` to respond.
+
+        If this machine cannot reach the nodes, as with Docker Desktop, or with ``tunnel=True``, the requests are
+        tunnelled through the API server. The tunnel needs kube-proxy in iptables mode. Its errors count as failed
+        requests, also while the API server is down.
+
+        gRPC is detected if the port's ``appProtocol`` or name has the word ``grpc``, or if the pods have a gRPC probe
+        on that port. A port that also answers HTTP with 2xx gets HTTP, unless ``path`` is one of its gRPC methods. The
+        health check names the ``service`` of the pods' probe. ``request`` can have up to 16,000 bytes, and ``ca`` or
+        port 443 selects TLS. Calls are not retried.
         """
         spec = TrafficSpec(
             target,
@@ -289,6 +315,27 @@ class ResilienceVerbs(Verbs):
         The fault is ``refuse``, ``hang``, ``delay 2s`` or ``status 503``. It can also select single calls: with
         ``orders -> payments POST /charges call 1 drop-response``, the server handles the first such request, and its
         response is lost. Raises `Inconclusive` if a fault affected no call.
+
+        Each fault counts calls from its own start, and each pod of the caller counts its own. If several faults select
+        one call, ``call N`` takes precedence over ``from call N``, and that over an operation alone.
+
+        - Either kind of status works with HTTP/1.1, HTTP/2 and gRPC: an HTTP client gets 404 for ``NOT_FOUND``, and a
+          gRPC client gets ``UNAVAILABLE`` for 503.
+        - With HTTP/2, a fault on selected calls and ``drop-response`` affect only the stream of the call. In place of a
+          reset, a gRPC client gets ``UNAVAILABLE``, which it retries only if its retry policy says so.
+        - With plain TCP, ``drop-response`` drops the next reply on the connection, which may be that to a database
+          login. With TLS it has no effect. A connection after an HTTP ``Upgrade``, such as a WebSocket, counts as plain
+          TCP.
+        - A dropped response that has not ended 5 s after its headers, such as a subscription, is cut off.
+        - An outside host is matched by the addresses that the cluster's DNS first returns for it.
+        - A new pod gets the fault within about a second.
+
+        ``refuse``, ``hang`` and ``delay`` on all calls to a target also affect the connections that are already open.
+        Every other fault closes those, and so does the end of the proxy. Each time, a client that does not watch its
+        idle connections gets one error.
+
+        The proxy accepts a connection before the server does. A server that is down then resets it instead of refusing
+        it, and a missing connect timeout is not found.
         """
         return self._test().break_calls((fault, *further), namespace)
 
@@ -300,6 +347,10 @@ class ResilienceVerbs(Verbs):
             assert "api -> db" in calls
 
         After the block, ``calls`` has an entry for each dependency.
+
+        An outside address is named by its HTTP ``Host`` header, its TLS server name, or an ExternalName Service, and
+        otherwise by its IP address. Before the proxy reports a path, it replaces each segment that is not made of plain
+        words with ``*``. An id that looks like a word, as in ``/users/ann``, is kept.
         """
         return self._test().observe_calls(namespace)
 
@@ -310,6 +361,8 @@ class ResilienceVerbs(Verbs):
             cluster.check("AVL-PDB-001")
 
         Raises `AssertionError` with the findings, and `Inconclusive` for any other verdict than *passed*.
+
+        Tenancy, control-plane and backup checks evaluate the same subjects as in their suite.
         """
         self._test().check((check_id, *further_ids), namespace)
 

@@ -90,6 +90,8 @@ class ServiceVerbs(Verbs):
         That is its load balancer, or else its node port. On a kind cluster, a Service that has neither gets a
         NodePort Service beside it, until the calling test or fixture ends. ``port`` defaults to the first TCP port.
         It does not wait for the Service's pods.
+
+        On an existing cluster, you must expose the Service yourself.
         """
         self.require_real_pods("address")
         if self._expose is None:

@@ -57,6 +57,10 @@ class Verbs(WaitVerb):
             text = cluster.kubectl("describe", "deployment/shop")
 
         Returns dictionaries if the command can print JSON, otherwise text.
+
+        It passes the cluster and the test's namespace in ``KUBECONFIG``, so plugins work, and so do files whose objects
+        name another namespace. If the cluster outlives the run, or its impact ceiling is below *disrupt*, ``exec``,
+        ``attach``, ``cp`` and ``port-forward`` are refused. Use `execute` and `forward` instead.
         """
         if self.guard.is_lost:
             raise ClusterLost(self.name, method="kubectl", path="")
@@ -177,6 +181,8 @@ class Verbs(WaitVerb):
 
         ``tail`` limits them to the last lines, and ``since`` to the last seconds. ``previous`` selects the logs
         from before the last restart.
+
+        It needs nodes that run pods. On simulated nodes, error messages and diagnostics request no logs either.
         """
         self.require_real_pods("logs")
         target = self._target(reference, namespace)
@@ -272,6 +278,8 @@ class Verbs(WaitVerb):
 
         The proxy routes every host name to the Service, at the port of the requested URL, so a client can reach an
         Ingress by its real host name. It first waits as `forward` does.
+
+        It does no DNS lookups, so redirects and cookies work without an entry in ``/etc/hosts``.
         """
         self.require_real_pods("proxy")
         target = self._target(reference, namespace)

@@ -81,6 +81,27 @@ class WaitVerb(VerbsBase):
 
         Raises `WaitFailed` as soon as the condition can no longer be met, such as when an image does not exist, or
         else `WaitTimeout`. Both report what blocks the object.
+
+        Other kinds are ready as follows:
+
+        - A StatefulSet is rolled out up to its partition. As in kubectl, a workload that needs no pod is ready, such as
+          a DaemonSet that matches no node.
+        - A pod without a ``readinessProbe`` is ready only after two seconds, to catch containers that exit at once.
+        - A Gateway is ``Programmed``. Each parent of a route has accepted it, and resolved its references.
+        - An Argo Rollout is ``Healthy``, and an Argo CD Application is also ``Synced``.
+        - Configuration, such as a Service, ConfigMap, Role or ServiceMonitor, is ready when it exists.
+        - Any other custom resource needs the condition ``Ready`` or ``Available``.
+
+        A partial object ignores the fields that it omits, and its lists must have the same length and order. In a file,
+        each needs ``apiVersion`` and ``kind``, and one without a name matches any one object with its labels. Unlike in
+        KUTTL, a workload, pod or Job without a ``status`` must also be ready. The ``timeout`` of a ``TestAssert``
+        replaces the default of two minutes, and its commands and expressions are refused.
+
+        A JSONPath can have fields, indexes, ``[*]`` and filters with ``==`` or ``!=``, and must select a single value.
+
+        The wait fails early if the registry refuses the image, a webhook or policy rejects the pods, or a container
+        crashes repeatedly while the rest of the namespace is ready. It fails after ten seconds if no node has room, a
+        quota is exhausted, or a registry does not respond.
         """
         resolve = partial(self._target, namespace=namespace)
         arguments = WaitArguments(condition, resolve, self._new_wait)

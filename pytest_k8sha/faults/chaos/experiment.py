@@ -163,6 +163,10 @@ class Experiment:
 
     ``folder`` holds the lock files, and defaults to the user's state folder. ``within`` is a lock that is already held,
     or an enclosing experiment that holds it.
+
+    A file lock excludes other processes on this machine, and the Lease ``kube-system/k8sha-experiment`` excludes other
+    machines. Another run can take the Lease only if its holder was suspended for longer than all phase deadlines plus
+    four minutes.
     """
 
     def __init__(

@@ -102,6 +102,16 @@ class Probe:
     For example::
 
         probe: Probe = availability(apiread(cluster), objective="downtime <= 5s")
+
+    A request that would be more than half a period late is *missed*: neither a success nor a failure. If more than 10%
+    are missed, rates get no verdict. A probe never passes if the service was never up, its process died, no request was
+    sent after a fault, or there were too few requests for the objective (99.9% needs 1,000).
+
+    A service on the same machine shares CPUs with the probe, and the delays of an overloaded machine are attributed to
+    the service. The record has the totals and the SHA-256 of the samples, but not the samples.
+
+    The faults of `Cluster` and of `Chaos` mark themselves on a running probe. The section *Availability* of the report
+    has a row and a timeline for each probe.
     """
 
     def __init__(
@@ -197,7 +207,21 @@ class Probe:
             return [s for s in self._file.samples if (s.sent or s.scheduled) >= self.began]
 
     def outage(self) -> Outage:
-        """Returns the analysis of the samples; inside the block, of those so far."""
+        """Returns the analysis of the samples; inside the block, of those so far.
+
+        It has the intervals ``longest``, ``total`` and ``recovery`` in seconds, and ``windows``, ``error_rate``,
+        ``latency(0.99)``, ``budget_used``, ``missed`` and ``verdict()``.
+
+        - The upper bound of ``longest`` is the longest time without a success, even if no request failed. A second or
+          more of missed requests also widens ``total`` and ``recovery``.
+        - ``total`` does not add up outages that each fell between two requests. If the service is up for less than one
+          period between two outages, they appear as one, and the lower bound is too high by that time.
+        - ``recovery`` lasts at least from the end of the injection to the last failure, and at most from its start to
+          the next success. It includes every failure until the next fault, because effects can be delayed. It has no
+          upper bound until five successes that span one second have followed.
+        - Rates and percentiles start at the first fault, so that earlier traffic does not dilute the errors. A failed
+          request counts as infinitely slow.
+        """
         ordered = sorted(self.samples(), key=lambda s: s.k)
         target = self.target
 

@@ -116,6 +116,13 @@ def availability(
 
     Raises `UsageError` for a rate outside 1 to 1,000 per second, an invalid objective, or one that this rate and
     timeout cannot resolve.
+
+    A time limit must span at least 20 samples, and must not be shorter than ``timeout``. A percentile limit must not be
+    longer than ``timeout``. An API server gets at most 100 requests a second. Use the lowest rate that the objective
+    allows: each request over TLS needs a handshake, which can keep a CPU-starved server from recovering.
+
+    To expect a missed objective in a test, write ``assert probe.outage().verdict() == "failed"``. Outside pytest, check
+    the verdict yourself.
     """
     if isinstance(target, str) and target.lower().startswith(("service/", "services/", "svc/")):
         raise UsageError(

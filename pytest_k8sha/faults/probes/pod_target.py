@@ -51,6 +51,10 @@ def inside(
     created and deleted with the probe.
 
     Raises `NotEvaluated` if no pod can be created or run, and `UsageError` for a target that a pod cannot request.
+
+    The pod sends up to 50 requests a second, without TLS, and sets the ``Host`` header to the address. It gets its
+    commands through the API server. So it measures nothing while that is down, and only the upper bound of the latency.
+    A missing response counts against the service only if the pod received the command in time.
     """
     if cluster.ceiling < Impact.EXERCISE:
         problem = f"a pod probe needs impact exercise, but the impact ceiling of {cluster.name} is {cluster.ceiling}"

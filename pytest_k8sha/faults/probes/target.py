@@ -51,6 +51,9 @@ class Target:
     A name is resolved once, when the probe starts: use ``dns://`` to probe names, and ``fresh`` for an HTTP service
     that fails over by DNS. ``ca`` is a file with the CA certificates of an ``https`` target; ``verify=False`` accepts
     any certificate. Raises `UsageError` for invalid values.
+
+    The default ``status`` is 200. To tell clusters apart, put a cluster's id in ``expect``. A ``dns://`` target is
+    resolved for each request, and needs an address in the response.
     """
 
     url: str

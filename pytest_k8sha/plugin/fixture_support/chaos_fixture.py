@@ -82,6 +82,31 @@ class Chaos:
 
         with cluster.traffic("service/shop", objective="downtime <= 2s"):
             chaos.run("pod-kill.yaml")
+
+    With Chaos Mesh, the target pods are chosen by the seed, and pinned in ``selector.pods``. The preflight also checks
+    the ``target`` pods of a partition. If both sides match the same pods, the ``target`` is picked among those that the
+    first side has left. Nothing is created if the controller is down, filters out the namespace or lacks permissions,
+    or if it would hang on a pod. A field of Chaos Mesh 1.x is an error. The result is inconclusive if the fault hit
+    another pod, or its target was replaced in the meantime.
+
+    A fault is held from when its effect is first measured. Without ``k8sha.dev/hold`` or a ``duration``, it is undone
+    at that moment. Chaos Mesh gets a duration that is one minute longer, or eleven in a test, so that it only ends the
+    faults that the run failed to end.
+
+    A Workflow is held until its template deadlines have ended all faults, and a longer hold is rejected. A Schedule is
+    wrapped in a Workflow with a deadline. If it would fire too late to be verified, its experiment runs once, at once.
+    These deadlines are not extended for the traffic to recover. A pod-kill in a Schedule selects its pod on each run,
+    so the preflight predicts only the number of pods.
+
+    If deleting the object does not end the fault in time, the run takes these steps, which the phase ``recover`` of the
+    report lists:
+
+    - It annotates the object, so that the controller reconciles it again, and then removes the finalizer.
+    - It removes the remaining entries from ``Pod{Network,IO,Http}Chaos``, and restores the images of failed pods.
+    - It evicts each affected pod that is serving, and deletes the others. A pod is reported and left in place if no
+      controller would replace it, or if its PodDisruptionBudget blocks the eviction.
+
+    Without a running controller, the run waits up to 90 s for one, and releases the Lease of one that was killed.
     """
 
     def __init__(
@@ -151,6 +176,9 @@ class Chaos:
                 live.hold(10)
 
         The marker's abort condition is evaluated in ``live.hold(seconds)``, and at the end of the block.
+
+        With Chaos Mesh, ``live.engine.pause()`` and ``resume()`` suspend and resume a lasting fault, and wait until the
+        measurement confirms it. The duration keeps running during a pause.
         """
         own_probe, sources = _split_arguments(probe, () if order is None else (order,))
         self._validate_probe(own_probe or self._running_probe())

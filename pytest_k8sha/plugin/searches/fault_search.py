@@ -35,7 +35,52 @@ _ENTRY = re.compile(rf"(?:{NAME} *-> *)?{TARGET}")
 
 @dataclass(frozen=True)
 class SearchSpec:
-    """The arguments of the marker, and the faults to replay."""
+    """The arguments of the marker, and the faults to replay.
+
+    ``required`` lists the dependencies whose errors may fail the test, as ``TARGET`` or ``CALLER -> TARGET``.
+    ``namespaces`` adds callers to those in the namespaces of the test and its fixtures. ``budget`` limits the runs with
+    faults. ``max_timeout`` and ``recover_within`` are in seconds.
+
+    The test first runs twice to show the calls. If it survives the hang of a call, that call is delayed by 80% of its
+    timeout. Faults are combined only where one made a new call appear. So two redundant services that are both always
+    called each count as optional. A call that is cached, or made only now and then, is listed as not tried.
+
+    *Attempts* is how many calls one call becomes under a fault. A write after a cache miss counts too, and the test's
+    own retries count for the first service. Retries that follow only a timeout are not counted.
+
+    If pods have probes, the calls that they make in the background are refused for as long as a probe takes to fail,
+    and for at most 48 s. If no pod of the caller is then ready, the dependency is required.
+
+    The search closes open connections at its start and at its end. At the start, it repeats a failing test up to ten
+    times, and then restarts the clients. At the end, it repeats the test until it passes if other tests share the
+    application. To go on after a service has not recovered, it kills the first container of that service's pods.
+
+    Paths that differ only in an id are one *operation*. An id is a segment that looks like one, or that changes between
+    runs. ``GET``, ``HEAD``, ``OPTIONS``, and the gRPC methods ``Get…`` and ``List…`` are reads, and all others are
+    writes. The search tries these faults on operations:
+
+    - ``status 503`` on each operation, and on each repeated call of it. With an invariant, also on only the first
+      attempt of a call that is retried.
+    - ``hang`` on each operation whose dependency has a timeout. With an invariant, also on each repeated write.
+    - ``drop-response`` on each write. With an invariant, also on all attempts of a write, the first call of each
+      ``GET``, and the first reply over plain TCP.
+    - ``drop-response hang`` on each write that is retried only after a timeout. With an invariant, on each write that
+      has a timeout.
+
+    Of more than five calls of one operation, only the first two and the last get a fault of their own. An operation
+    that is called only after a fault, such as a refund, gets none. A fault on all attempts of a call also affects the
+    later calls of its operation.
+
+    Without an invariant, a ``budget`` that ends among these faults does not make the search inconclusive, and the
+    output lists the rest. Such a test reports duplicate work or a lost response if it fails although the retry
+    succeeded, or although it survives an error of that call.
+
+    The causes ``partial-work``, ``lost-response`` and ``duplicate-work`` are critical. ``no-timeout``,
+    ``call-does-not-recover`` and ``new-required-dependency`` are high, and ``timeout-order`` and ``retries-multiply``
+    are medium.
+
+    The search shows its progress every few seconds, and with ``-v`` each fault.
+    """
 
     required: list[str] | None = None
     namespaces: list[str] | None = None

@@ -56,7 +56,7 @@ _Row = Annotated[
 
 
 class Cause(NamedTuple):
-    """A cause with all its checks. docs/writing-checks.md describes the keys."""
+    """A cause with all its checks. docs/api.md shows the docstrings of the keys that only a file of causes has."""
 
     name: str
     consequence: Annotated[
@@ -64,28 +64,53 @@ class Cause(NamedTuple):
     ]
     title: _Title
     checks: tuple[_Row, ...] = ()
+    """Rows of the form ``CHECK`` or ``CHECK CODE``, which come before those that checks declare. The first row with a
+    finding provides the remedy and ``why``."""
     object: Literal["subject", "namespace", "binding", "cluster"] = "subject"
     remedy: str = ""
     parts: bool = False
+    """Whether each row is a separate part of the cause, so that the first row's remedy is not enough."""
     cluster_wide: bool = False
     absorbs: tuple[str, ...] = ()
     only_if: dict[str, str] = {}  # noqa: RUF012
+    """For a cause of ``absorbs``: text that its first finding must contain to be absorbed. Prefer
+    ``only_if_marked``."""
     title_with: dict[str, _Title] = {}  # noqa: RUF012
+    """For a symptom or a variant: the title of a problem that absorbed it, or that is this variant."""
     only_if_marked: tuple[str, ...] = ()
+    """The causes of ``absorbs`` that are absorbed only if their finding has this cause as ``symptom_of``."""
     only_if_code: dict[str, tuple[str, ...]] = {}  # noqa: RUF012
+    """For a cause of ``absorbs``: the cause codes, one of which its first finding must have to be absorbed."""
     variants: dict[Literal["broken", "hygiene"], tuple[str, ...]] = {}  # noqa: RUF012
+    """For ``broken`` and ``hygiene``: cause codes or fields. A problem whose findings all have one of them has this
+    consequence instead."""
     never_minor: bool = False
+    """Whether a problem is ranked by its consequence alone, whatever its severity and purpose."""
     refused: bool = False
+    """Whether a system rejects the object. ``k8sha lint --fail-on broken`` then fails on its errors."""
     stops: dict[str, str] = {}  # noqa: RUF012
+    """For each symptom in the title, or the empty key for none: when the object is down, such as
+    ``when one node is lost``. The to-do list adds it for DNS, entry points and databases."""
     purpose: Annotated[Purpose | None, reader(Purpose)] = None
+    """``dns``, ``entry-point`` or ``database``, if the cause always stops one of these. Such problems come first under
+    their heading."""
     suggestion: Literal["", "always", "unless-critical"] = ""
+    """``always`` if its findings are suggestions unless a symptom shows a consequence. ``unless-critical`` if they are
+    problems for the cluster DNS, an entry point, a database or the backend of a route."""
     certain_codes: tuple[str, ...] = ()
+    """The cause codes that are problems despite ``suggestion``."""
     remedy_with: dict[str, str] = {}  # noqa: RUF012
+    """For a variant: what replaces ``remedy``."""
     entry_ids: dict[str, str] = {}  # noqa: RUF012
+    """For a variant: the end of the id of its entry. A finding can select such a variant with ``variant=``."""
     loses_data: bool = False
+    """Whether data would be lost for good."""
     needs_several_nodes: bool = False
+    """Whether the remedy does not help on a cluster of one node."""
     same_change: bool = False
+    """Whether the remedy is the same for each object, so that many objects are one problem."""
     quotes_finding: bool = False
+    """Whether the title covers several mistakes, and so ends with what the first finding saw."""
 
     def takes_title_of(self, symptom: Cause) -> bool:
         """Whether a problem with this symptom has the symptom's own title, and so its remedy and its entry."""

@@ -67,6 +67,9 @@ class Helm:
 
         The release is named after the chart, and goes into the test's namespace. It is removed, with its cluster-wide
         objects, after the test or the fixture that installed it. Raises `ReleaseFailed` and `UsageError`.
+
+        Its hooks, kept objects and CRDs are removed too, after a SIGKILL by ``k8sha recover``. Cluster-wide objects
+        that the release's own programs create are not tracked.
         """
         mask = ValueMask(self._cluster.run)
         mask.learn_values([values, keywords])  # first, because a traceback shows arguments
@@ -112,6 +115,19 @@ class Helm:
 
         ``previous`` and ``previous_values`` are the command's ``--from`` and ``--from-values``. Each of ``values`` is
         tested on its own, and further keywords are values for all of them.
+
+        It reads no exceptions file. The following also applies to the command:
+
+        - A search for charts skips library charts, and folders such as ``tests`` and ``examples``.
+        - Missing and outdated dependencies are built in a temporary folder, with the versions of the lock file. A lock
+          file whose names, repositories or versions differ from ``Chart.yaml`` is then an error, as it is for Helm.
+        - A registry on loopback is reached over plain HTTP, which needs Helm 3.13, or 3.17 for a dependency.
+        - The previous version is at the merge base with ``origin/HEAD``, ``main`` or ``master``. A Git submodule must
+          be checked out, with its history.
+        - The previous version uses its own copy of a values file, or else the same file. However, a new ``ci`` file is
+          tested without an upgrade if the previous version has other ``ci`` files.
+        - The new version may reject the old content of a ``ci`` file with ``fail``, ``required`` or its schema. That is
+          only listed.
         """
         ValueMask(self._cluster.run).learn_values(keywords)  # a traceback shows arguments
 

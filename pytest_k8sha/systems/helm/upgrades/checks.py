@@ -124,6 +124,21 @@ def judge_steps(judge: Judge, release_histories: list[History]) -> None:
     It fails for a step that Helm does not complete, and names the field, the object or the hook. It
     is inconclusive if the old version cannot be installed, a refusal depends on the test cluster, or
     an object moves to an API of another project whose CRD the cluster lacks.
+
+    After a refused upgrade, it deletes the object whose field cannot be changed, or adds the object in Helm's way to
+    the release, and upgrades again. It tests no rollback after deleting an object.
+
+    Only Helm 3 refuses a hook that an interrupted upgrade has left. So with Helm 3, if a hook's deletion policy lacks
+    `before-hook-creation`, it also kills an upgrade, rolls back and upgrades again. A hook whose pod is refused ends
+    its step within seconds.
+
+    If Helm or a guard on `.Capabilities` fails without another project's CRD, the cluster gets a definition without a
+    schema, also on kind. A misspelt built-in API fails, and so does an object that moves from a served API to an
+    unknown one. A move between two unknown APIs is inconclusive.
+
+    On simulated nodes, hooks succeed and each claim gets a volume. Whether a claim can grow is inconclusive. A load
+    balancer gets a host name that does not resolve. The chart's webhooks, CRD conversion and APIServices are validated,
+    but never called.
     """
     for history in release_histories:
         seen = "Helm completed its steps."
@@ -168,6 +183,10 @@ def judge_deletions(judge: Judge, release_histories: list[History]) -> None:
     still names, and for data that a container no longer finds at its path. What an uninstall deletes is only listed.
     After a refused upgrade, it replaces the refused object and upgrades again. It is inconclusive if
     the upgrade still fails.
+
+    It compares each container's volumes, `mountPath`, `subPath` and data directory. If a new image, a setting, an init
+    container or a Job may make up for a change, the claim is not evaluated; test that upgrade on kind. A deleted
+    CloudNativePG Cluster fails, and other deleted custom resources are not evaluated.
     """
     for history in release_histories:
         seen = "no claim, CRD or used object is deleted"
@@ -198,6 +217,9 @@ def judge_repetition(judge: Judge, release_histories: list[History]) -> None:
 
     It fails for a changed Secret or pod template, and for a generated value that only the first
     upgrade replaces. Jobs and hooks may change, except for a Secret that a workload reads.
+
+    The restarts for a new version are only listed. So are the objects that differ when the chart is rendered twice, as
+    they would under Argo CD.
     """
     for history in release_histories:
         seen = "its Secrets and pod templates stay the same"
@@ -230,6 +252,14 @@ def judge_pods(judge: Judge, release_histories: list[History]) -> None:
     for a Service that loses its endpoints. It is inconclusive if a pod fits no node of the test
     cluster, needs node labels that the old version does not, or its image cannot be pulled. A simulated
     pod is ready as soon as it has a node.
+
+    Simulated nodes are copied with the labels that a node selector or node affinity needs. A workload is skipped there
+    if it needs a missing object that a hook or an operator of the release has the permission to create.
+
+    On real nodes, the step waits until `--timeout` while a slow start could explain a failure. A container without a
+    readiness probe must keep running for 5 seconds. A missing permission is named only if the program logs the refusal.
+    The result lists the managed workloads that restart within 30 seconds of an operator's rollout; their custom
+    resources come from the chart or from `--apply`.
     """
     for history in release_histories:
         seen = (
@@ -255,7 +285,11 @@ def judge_pods(judge: Judge, release_histories: list[History]) -> None:
     ],
 )
 def judge_replicas(judge: Judge, release_histories: list[History]) -> None:
-    """Scales each workload that has a HorizontalPodAutoscaler within its range, and then upgrades."""
+    """Scales each workload that has a HorizontalPodAutoscaler within its range, and then upgrades.
+
+    Each gets one more replica, or the autoscaler's minimum. If the chart sets the replicas, Helm 4 refuses the upgrade,
+    and Helm 3 resets them.
+    """
     for history in release_histories:
         steps = [StepName.UPGRADE, StepName.REPEAT]
         record(

@@ -39,6 +39,10 @@ def judge_requests(judge: Judge, release_histories: list[History]) -> None:
     It uses the path of an HTTP probe on that port, and otherwise opens TCP connections. It only
     lists the gap of a single replica that is not replaced by a surge, and the failures that the old
     version causes. It skips a headless Service, and one that does not answer before the step.
+
+    A finding names a missing readiness probe or `preStop` hook, and a selector that matches a Job's pods. On a probe's
+    path, 503 and each status below 500 count as an answer. A very short gap can fall between two requests. Where the
+    nodes run in a virtual machine, as with Docker Desktop, TCP connections are not counted.
     """
     for history in release_histories:
         judge.add(_findings(history, _of_requests, "it has no Service"))
