@@ -13,9 +13,9 @@ from pytest_k8sha.core.tables import markdown_table
 FOLDER = Path(__file__).resolve().parents[2] / "pytest_k8sha" / "systems"
 
 HEAD = """\
-# Which other systems are supported, and which versions?
+# Supported systems
 
-Made from `assumptions.yaml` by `ci/docs`.
+Generated from `assumptions.yaml` by `ci/docs`.
 
 The checks read the objects of other systems as the systems' own sources describe them. *Supported* are the versions
 from the oldest to the newest one whose source was found to have each value below. Only the versions under *ran* were
@@ -26,11 +26,11 @@ alone.
 |---|---|
 | manifests | `k8sha lint` finds its mistakes before they are deployed |
 | state | read-only checks judge its objects and their status on a cluster |
-| behaviour | trials with traffic, writes or faults passed against the real program, in the version under *ran* |
+| behaviour | experiments with traffic, writes or faults passed against the real program, in the version under *ran* |
 
-The section of each system names the trials that failed or did not run. Without the level *behaviour*, a system's
-trials, if it has any, are not known to pass against the real program. A system without any level has no checks of its
-own; other checks take its objects into account.
+The section of each system names the experiments that failed or did not run. Without the level *behaviour*, a system's
+experiments, if it has any, are not known to pass against the real program. A system without any level has no checks of
+its own; other checks take its objects into account.
 
 **Most of these programs are not part of every CI run.** Their tests run in rotation, and many are skipped unless the
 program was built beforehand. A version under *ran* means that the tests passed with it at least once, possibly with an
@@ -72,6 +72,10 @@ class System(BaseModel):
     read: str
     levels: list[Literal["manifests", "state", "behaviour"]] = []
     ran: str = ""
+    notes: list[str] = []
+    """Paragraphs for the user: what the checks of this system need, and how it behaves in them."""
+    lint: dict[str, str] = {}
+    """What a lint rule finds in the files of this system, by the id of the rule."""
     assumed: dict[str, Assumption] = Field(min_length=1)
     not_judged: list[str] = Field(min_length=1)
 
@@ -117,13 +121,31 @@ def page() -> str:
     header = ["system", "levels", "ran", "supported", "what is read"]
     lines = [HEAD, *markdown_table(header, overview)]
     for system in systems:
-        page_name = system.page.removesuffix(".md").replace("-", " ")
-        lines += ["", f"## {system.system}", f"What is judged: [{page_name}]({system.page}).", ""]
-        rows = [_row(system, assumption) for assumption in system.assumed.values()]
-        lines += markdown_table(["assumed", "meaning", "source"], rows)
-        lines += ["", "Not judged, and limits of the tests:", ""]
-        lines += [f"- {text}" for text in system.not_judged]
+        lines += _section(system)
     return "\n".join(lines) + "\n"
+
+
+def _section(system: System) -> list[str]:
+    """Returns the lines about one system."""
+    page_name = system.page.removesuffix(".md").replace("-", " ")
+    lines = ["", f"## {system.system}", f"What is judged: [{page_name}]({system.page}).", ""]
+
+    for note in system.notes:
+        lines += [note, ""]
+
+    if system.lint:
+        rules = [
+            [f"[{rule}](lint-rules.md#{rule.lower()})", finds]
+            for rule, finds in system.lint.items()
+        ]
+        lines += [*markdown_table(["lint rule", "finds"], rules), ""]
+
+    rows = [_row(system, assumption) for assumption in system.assumed.values()]
+    lines += markdown_table(["assumed", "meaning", "source"], rows)
+
+    lines += ["", "Not judged, and limits of the tests:", ""]
+    lines += [f"- {text}" for text in system.not_judged]
+    return lines
 
 
 def _row(system: System, assumption: Assumption) -> list[str]:

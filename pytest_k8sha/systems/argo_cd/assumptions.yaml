@@ -6,6 +6,12 @@ page: multi-cluster.md
 read: the generators, the template and the status of each ApplicationSet; the status of its Applications
 levels: [manifests, state, behaviour]
 ran: v3.4.3, with simulated nodes
+notes:
+- >-
+  An experiment's Applications can stay on the hub for about five minutes after the run. Argo CD deletes an Application
+  only after it has stopped retrying a sync into the deleted namespace.
+- >-
+  The linter lists an ApplicationSet as not checked, because it does not render what that deploys.
 assumed:
   cluster_parameters:
     is: [name, nameNormalized, server, project, metadata]

@@ -22,5 +22,5 @@ assumed:
     at: https://github.com/argoproj/argo-rollouts/blob/9f8d111d8f8e3e88b6d7f8bbdf62fd3cd863ef9d/pkg/apis/rollouts/validation/validation.go
     says: must be more than `minReadySeconds`
 not_judged:
-- analyses, experiments and traffic routers; trials do not update a Rollout
+- analyses, experiments and traffic routers; k8sha's experiments do not update a Rollout
 - not run against the real program

@@ -8,6 +8,23 @@ page: network-infrastructure.md
 read: its policies, tiers and network sets; IP pools, BGP and Felix settings, the Installation and `calico-config`; the pods of Typha and calico-node, TigeraStatus and CalicoNodeStatus
 levels: [manifests, state, behaviour]
 ran: v3.32.1
+notes:
+- >-
+  The linter reads the values of the chart `tigera-operator` from a plain file, a ConfigMap, a HelmRelease and an
+  Application's `valuesObject`. It recognizes a plain file by a key that only that chart has. A mistake that depends on
+  a missing value or object is a warning, because another file may have it. The general rules for workloads check the
+  replicas, spread and budgets of rendered Deployments.
+- >-
+  On a cluster without Calico's API group, its checks send no request and are not listed.
+lint:
+  LNT-045: fields that Calico rejects
+  LNT-046: settings that do not exist, and a Typha that the agents do not use
+  LNT-047: a Typha that cannot start before the network is ready
+  LNT-048: a single replica, and an update that needs a spare node
+  LNT-049: a pool that is invalid, smaller than a block, or overlaps another pool or the Service range
+  LNT-050: a missing BGPPeer, a pool whose encapsulation or BGP is disabled, and failsafe ports without BGP or Typha
+  LNT-051: a policy that Calico rejects
+  LNT-052: a policy without effect, such as one that selects no pod
 assumed:
   policies:
     is:

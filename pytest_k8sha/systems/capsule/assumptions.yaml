@@ -6,6 +6,14 @@ page: tenancy-models.md
 read: each Tenant, GlobalTenantResource and CapsuleConfiguration; the labels and owners of namespaces; the registration of its namespace webhook
 levels: [manifests, state, behaviour]
 ran: v0.14.0, with simulated nodes
+notes:
+- >-
+  In the tenancy model, the persona `admin` must own the Tenant, and be in a group from `spec.users` of the
+  CapsuleConfiguration. The default template needs Capsule 0.14, and the group `projectcapsule.dev`. For capsule-proxy,
+  give each persona a kubeconfig.
+- >-
+  For existing tenants, give each owner its group from `spec.users` in the mapping. Without it, the persona lacks a
+  permission that the real user has.
 assumed:
   tenant:
     is: capsule.clastix.io

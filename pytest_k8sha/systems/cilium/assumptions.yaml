@@ -7,6 +7,26 @@ page: network-infrastructure.md
 read: its policies, `cilium-config` and Helm values; the pods of its agents, operator and Hubble Relay; CiliumNodes, CiliumEndpoints, address pools and global Services
 levels: [manifests, state, behaviour]
 ran: v1.20.5
+notes:
+- >-
+  The linter reads the values of the chart `cilium` from a plain file, a ConfigMap, a HelmRelease and an Application's
+  `valuesObject`. It recognizes a plain file by a key that only that chart has, such as `kubeProxyReplacement` or
+  `hubble`. A mistake that depends on a missing value or object is a warning, because another file may have it. The
+  general rules for workloads check the replicas, spread and budgets of rendered Deployments.
+- >-
+  Without Cilium's Envoy, a policy with HTTP rules is reported as valid, but its pods keep their previous policy.
+- >-
+  On a cluster without Cilium's API group, its checks send no request and are not listed.
+lint:
+  LNT-045: settings with which the agent exits, such as native routing without its CIDR
+  LNT-046: settings that do not exist or were replaced, and Hubble without a certificate
+  LNT-047: >-
+    a probe on the wrong port, an agent without privileges, and an operator that cannot start before the network is
+    ready
+  LNT-048: a single replica, and an update that needs a spare node
+  LNT-051: a policy that Cilium rejects, such as one with two kinds of peers in one rule
+  LNT-052: a policy without effect, such as one that selects no pod, or has `toFQDNs` without a DNS rule
+  LNT-053: an invalid cluster name or ID, and an affinity on a Service that is not global
 assumed:
   policies:
     is:
@@ -65,7 +85,7 @@ assumed:
     at: https://docs.cilium.io/en/latest/security/policy/deny/
     says: take precedence over every rule that allows
 not_judged:
-- cluster mesh has no trial, and ran without TLS and KVStoreMesh; whether an agent is connected to another cluster
+- cluster mesh has no experiment, and ran without TLS and KVStoreMesh; whether an agent is connected to another cluster
 - in the evaluation of policies, pods of other clusters and `policy-default-local-cluster`
 - HTTP rules were not run, because the tests have no Envoy; an agent whose image lacks the embedded Envoy shows that only in its log
 - the peers of a Hubble Relay that serves TLS

@@ -6,6 +6,10 @@ page: databases.md
 read: pods by their labels, the servers by `psql` in them, and Cluster, Backup, ScheduledBackup and ObjectStore
 levels: [state, behaviour]
 ran: 1.30.2, which fails AVL-DBS-009
+notes:
+- >-
+  By default, CloudNativePG replicates asynchronously, so a failover can lose writes. An operator reverts changes to its
+  servers, so remedies name the fields of its Cluster object. Without any fault, AVL-DBS-004 checks the backups.
 assumed:
   recovery_job:
     is: full-recovery

@@ -8,6 +8,15 @@ read: >-
   a guest's kubeconfig
 levels: [manifests, state, behaviour]
 ran: a modified build of v1.14.2, with simulated machines
+notes:
+- >-
+  A new guest consists of the objects of your template, with a Cluster named `${tenant}`. The administrator's
+  credentials come from the Secret `NAME-kubeconfig`. The model promises only `namespaces` and `lifecycle`.
+- >-
+  At the end of a run, each new Cluster is deleted before the other objects, which are deleted in no particular order.
+  If that takes more than 120 s, the run reports it and keeps the Cluster's namespace, whose Secrets the provider may
+  need. Run `k8sha recover` later. Objects of the template outside that namespace are not kept, so create a provider's
+  cluster-wide identity beforehand.
 assumed:
   stacked_etcd:
     is: cannot be an even number when etcd is stacked

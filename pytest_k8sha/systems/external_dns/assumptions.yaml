@@ -6,6 +6,8 @@ page: network-infrastructure.md
 read: the flags of its Deployment, DNSEndpoints, and its annotations on Services, Ingresses and their KubeFed overrides
 levels: [manifests, state]
 ran: a modified build of v0.22.0, with a simulated Route 53
+lint:
+  LNT-061: mistakes in records, such as a routing policy without a set identifier, or a primary without a health check
 assumed:
   prefix:
     is: external-dns.kubernetes.io/

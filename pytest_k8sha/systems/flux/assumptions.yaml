@@ -6,6 +6,10 @@ page: multi-cluster.md
 read: the dependencies, the target cluster and the status of each Kustomization and HelmRelease; the status of each GitRepository
 levels: [manifests, state, behaviour]
 ran: modified builds of v1.8.5 and v1.9.5, without helm-controller
+notes:
+- >-
+  The Kustomizations of an experiment undo drift once a minute. After an outage of the hub, the controllers can take a
+  minute to watch it again.
 assumed:
   remote_cluster:
     is: kubeConfig

@@ -5,6 +5,10 @@ groups: [argoproj.io, toolkit.fluxcd.io, fluxcd.controlplane.io]
 page: multi-cluster.md
 read: the labels and annotations by which they track objects, which are not drift; the options that decide what they prune, skip and recreate
 ran: Argo CD v3.4.3; modified builds of Flux v1.8.5 and v1.9.5, without helm-controller
+notes:
+- >-
+  The linter does not download charts. To find the order of a first sync (LNT-125), it knows the CRDs of common charts,
+  and infers the rest from names and values. What is uncertain is a suggestion, and does not fail `--fail-on broken`.
 assumed:
   argo_cd:
     is: [app.kubernetes.io/instance, argocd.argoproj.io/instance, argocd.argoproj.io/tracking-id, argocd.argoproj.io/installation-id]

@@ -5,6 +5,8 @@ groups: []
 page: monitoring.md
 read: the dashboards in ConfigMaps with the label `grafana_dashboard`
 levels: [manifests]
+lint:
+  LNT-076: a dashboard that Grafana does not load, such as invalid JSON in its ConfigMap
 assumed:
   title:
     is: title

@@ -6,6 +6,14 @@ page: tenancy-models.md
 read: the HNCConfiguration; each HierarchyConfiguration, SubnamespaceAnchor and HierarchicalResourceQuota; the labels of namespaces
 levels: [manifests, state, behaviour]
 ran: v1.1.0, with simulated nodes
+notes:
+- >-
+  In the tenancy model, the first namespace is the root, and each other one needs a SubnamespaceAnchor. Objects are
+  created in the root, so a subnamespace has only what HNC propagates. The default template needs `--enable-hrq`, and an
+  HNCConfiguration that propagates `networkpolicies` and `limitranges`.
+- >-
+  HNC protects the copies of a policy, and not its source. A user with the role `admin` in the root can delete it for
+  the whole tree.
 assumed:
   tree_label:
     is: .tree.hnc.x-k8s.io/depth

@@ -7,6 +7,29 @@ page: service-meshes.md
 levels: [manifests, state, behaviour]
 ran: 1.32-dev (eed52ebb66ad) with plain Envoy 1.40
 read: routes, gateways, access policies, the mesh configuration and the names in remote secrets; in manifests, also IstioOperators
+notes:
+- >-
+  The experiments are tested with two primaries on one network. Their sidecar is plain Envoy, without Istio's filters
+  for metadata exchange, ALPN and metrics. The experiments need sidecar injection for a new namespace with the label
+  `istio-injection` or `istio.io/rev`. In a mesh whose `discoverySelectors` exclude it, they are inconclusive.
+- >-
+  The checks read the mesh configuration only in `istio-system`, `istio-config`, `aks-istio-system` and the namespace of
+  a registered sidecar injector.
+- >-
+  The lint rules apply to every API version. A finding is an error only if the files prove it.
+lint:
+  LNT-014: settings without effect, such as `consecutiveErrors`, or retries next to a fault
+  LNT-030: what istiod refuses, such as `distribute` together with `failover`, or a DENY policy without rules
+  LNT-031: >-
+    a subset that is not defined or selects no pod, a wrong port, and a host such as `orders.shop`, which Istio does not
+    complete
+  LNT-032: what no request can match, such as a route behind a wider one, or a host that its Gateway does not serve
+  LNT-033: locality settings without `outlierDetection`, and limits that keep traffic in a failed locality
+  LNT-034: fault injection for every caller, and mirrored or retried writes
+  LNT-035: >-
+    tokens that are validated but not required, a policy that allows everything or selects no pod, and `from` and `to`
+    in separate rules
+  LNT-036: mistakes in IstioOperators, such as an unreachable primary or a separate root certificate for each cluster
 assumed:
   root:
     is:
@@ -64,7 +87,7 @@ assumed:
     at: https://github.com/istio/istio/blob/86c9f01fd735fb01d8192f5bcaf0d424afb7f14c/pilot/pkg/networking/core/loadbalancer/loadbalancer.go
     says: a locality without a weight gets no requests, even if the others fail
 not_judged:
-- the trials in ambient mode, across several networks, and with a remote cluster
+- the experiments in ambient mode, across several networks, and with a remote cluster
 - Sidecars, EnvoyFilters, `exportTo`, and the Helm values of an installation
 - on a cluster, a policy that selects no pod
 - for which tenant reaches which, external authorizers, tokens, waypoints, gateways and EnvoyFilters

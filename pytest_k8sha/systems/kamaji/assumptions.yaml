@@ -6,6 +6,11 @@ page: tenancy-models.md
 read: each TenantControlPlane with its Deployment, each DataStore, and the Secret with a guest's kubeconfig
 levels: [manifests, state, behaviour]
 ran: 26.8.2-edge, without worker nodes
+notes:
+- >-
+  A new guest is the TenantControlPlane of the template. The administrator's credentials come from the Secret in its
+  status. k8sha connects through a port-forward if its Service has only a cluster IP. The model promises only
+  `namespaces` and `lifecycle`.
 assumed:
   ready:
     is: Ready

@@ -6,6 +6,11 @@ page: multi-cluster.md
 read: propagation, override and taint policies; the conditions of each Cluster and binding
 levels: [manifests, state, behaviour]
 ran: v1.18.2, with simulated nodes
+lint:
+  LNT-021: >-
+    an override with a path that does not exist, for a cluster that is not placed, or that the replica scheduler
+    overwrites
+  LNT-022: weights that are missing or ignored, and limits that do not add up to the total
 assumed:
   failover_gate:
     is: Failover

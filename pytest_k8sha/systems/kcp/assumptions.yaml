@@ -6,6 +6,14 @@ page: tenancy-models.md
 read: the Workspaces and APIBindings of one workspace
 levels: [manifests, state, behaviour]
 ran: v0.32.3
+notes:
+- >-
+  A new guest is a Workspace below that of the context. Its administrator is the persona `admin`: an impersonated user,
+  or a kubeconfig. That persona is bound to `cluster-admin` in the guest, and gets `system:kcp:workspace:access` in the
+  parent. The model promises only `namespaces` and `lifecycle`.
+- >-
+  The root workspace has no namespace `kube-system`, and so no uid. Create guests below another workspace. Use `--skip`
+  for the checks that are listed as inconclusive below.
 assumed:
   workspace_ready:
     is: Ready
@@ -25,5 +33,5 @@ assumed:
     says: the ClusterRole without which a user is denied everything in a workspace
 not_judged:
 - unknown fields, APIExports, shards, and the objects inside child workspaces
-- a front proxy and several shards; the trials ran on one shard
+- a front proxy and several shards; the experiments ran on one shard
 - TEN-ACC-011, TEN-HIJ-001, TEN-HIJ-002, TEN-SEC-002, TEN-STO-001, TEN-VIS-001 and TEN-VIS-002 are inconclusive, because a workspace lacks the kinds, bindings or paths that they need

@@ -6,6 +6,16 @@ page: network-infrastructure.md
 read: keepalived.conf, as a file or in a ConfigMap; the addresses of its hosts, through commands that you declare
 levels: [manifests, state, behaviour]
 ran: 2.2.7
+notes:
+- >-
+  The linter reads `keepalived*.conf` as a file, in a ConfigMap, and between the documents of a YAML file. It lists
+  templates and files without a section as not checked. That includes a file with `include`, `@HOST` or `$NAME=` lines.
+lint:
+  LNT-057: syntax errors, such as an unmatched brace or CR line endings
+  LNT-059: >-
+    an instance that tracks nothing, a `weight` that is too small for the priorities, and hosts with different router
+    ids or passwords
+  LNT-060: an `auth_pass` that is cut to eight characters
 assumed:
   tracking:
     is: [track_script, track_process, track_file]

@@ -5,6 +5,9 @@ groups: []
 page: network-infrastructure.md
 read: a ClusterConfiguration, as a file; its address ranges in the ConfigMap `kubeadm-config`
 levels: [manifests, state]
+lint:
+  LNT-055: address ranges that are invalid, or overlap those of a network add-on, MetalLB or Submariner
+  LNT-056: mistakes in a ClusterConfiguration, such as an even number of etcd members or no `controlPlaneEndpoint`
 assumed:
   ranges:
     is: [podSubnet, serviceSubnet]

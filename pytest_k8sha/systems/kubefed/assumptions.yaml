@@ -6,6 +6,11 @@ page: multi-cluster.md
 read: the template, placement, overrides and status of federated objects; each ReplicaSchedulingPreference and KubeFedCluster
 levels: [manifests, state, behaviour]
 ran: v0.10.0, with simulated nodes
+lint:
+  LNT-021: >-
+    an override with a path that does not exist, for a cluster that is not placed, or that the replica scheduler
+    overwrites
+  LNT-022: weights that are missing or ignored, and limits that do not add up to the total
 assumed:
   reserved_paths:
     is: [/metadata/namespace, /metadata/name, /metadata/generateName, /kind]

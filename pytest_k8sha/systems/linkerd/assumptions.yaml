@@ -7,7 +7,22 @@ groups:
 page: service-meshes.md
 read: its policies, routes, profiles, Links and mirrored Services, and TrafficSplits
 levels: [manifests, state, behaviour]
-ran: edge-26.8.3 on one node, without the failover trial
+ran: edge-26.8.3 on one node, without the failover experiment
+notes:
+- >-
+  FLT-MSH-001 needs linkerd-smi and the deprecated linkerd-failover extension. It also needs a Link that has the other
+  cluster's name in the fleet, or the address of its gateway.
+- >-
+  AVL-MSH-002 stops the destination, policy and identity containers. Linkerd's proxies look a Service up on first use,
+  and again after 5 s without a request (`proxy.outboundDiscoveryCacheUnusedTimeout`). Such a request fails without the
+  control plane. No setting prevents that for a first request, so the result lists these failures as skipped.
+lint:
+  LNT-040: what the API server or Linkerd's webhook rejects, such as an unquoted port in a Link
+  LNT-041: a Link without credentials, a selector, or the details of its gateway
+  LNT-042: a Server for a port that its pods do not declare
+  LNT-043: weights that are all 0, a backend with a wrong port, and a ServiceProfile that hides an HTTPRoute
+  LNT-044: >-
+    `linkerd.io/inject` or the default inbound policy as a label, outside the pod template, or with an invalid value
 assumed:
   policies:
     is:

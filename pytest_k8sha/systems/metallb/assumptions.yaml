@@ -6,6 +6,9 @@ page: network-infrastructure.md
 read: IPAddressPools, the advertisements that select them, the addresses that Services request, and the status of its speakers and its configuration
 levels: [manifests, state]
 ran: v0.16.1
+lint:
+  LNT-055: pools that are invalid or overlap
+  LNT-062: a pool that no advertisement selects, and a requested address that is in no pool
 assumed:
   prefixes:
     is: [metallb.io, metallb.universe.tf]

@@ -6,6 +6,13 @@ page: storage.md
 read: the pools, the drives and the health of each Tenant; with or without the operator, `mc admin info` of the servers
 levels: [manifests, state, behaviour]
 ran: "the server, RELEASE.2025-01-20; not the operator"
+notes:
+- >-
+  The open-source MinIO is no longer maintained, and `minio/minio` and `minio/mc` were removed from Docker Hub in
+  September 2026. A pod with such an image cannot start on a node that has not cached it. The same tags stayed on
+  `quay.io`. Copy them to your own registry. AVL-STA-009 asks the registry whether an image still exists.
+lint:
+  LNT-106: the images that were removed
 assumed:
   healthy:
     is: green

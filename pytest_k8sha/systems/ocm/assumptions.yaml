@@ -6,6 +6,12 @@ page: multi-cluster.md
 read: each ManagedCluster, Placement, ManagedClusterSetBinding, ManifestWork and ManifestWorkReplicaSet
 levels: [manifests, state, behaviour]
 ran: v1.3.1, with simulated nodes
+notes:
+- >-
+  The work agent does not watch for drift. It applies each ManifestWork again every four to six minutes, and no setting
+  changes that. FLT-FED-005 therefore takes 8 to 12 minutes.
+- >-
+  A ManifestWork keeps its last status when the work agent stops. Only the experiments show that the agent runs.
 assumed:
   lost:
     is: [cluster.open-cluster-management.io/unreachable, cluster.open-cluster-management.io/unavailable]
@@ -30,5 +36,5 @@ assumed:
 not_judged:
 - add-ons, and the health of the objects inside a work that has no `conditionRules`
 - the `resource` of a `resourceIdentifier`, and the size of a work
-- failover by a Placement; the trials write a ManifestWork for each member
+- failover by a Placement; the experiments write a ManifestWork for each member
 - the operator, and the drivers other than `csr` and `kube`, which were not run

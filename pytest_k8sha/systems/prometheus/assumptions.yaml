@@ -6,6 +6,24 @@ page: monitoring.md
 read: rule files, prometheus.yml and the objects of its operator; queries, rules and the Alertmanagers that it knows, by its API v1
 levels: [manifests, state, behaviour]
 ran: v2.42.0
+notes:
+- >-
+  The linter reads PrometheusRule, ServiceMonitor, PodMonitor, Prometheus and ThanosRuler objects. It also reads rule
+  files and `prometheus.yml`, as plain files and in ConfigMaps.
+- >-
+  It knows the labels and values of common metrics of kube-state-metrics, the kubelet and node_exporter. A finding that
+  depends on something that the files do not show, such as relabeling, is a warning or a note.
+lint:
+  LNT-065: >-
+    a rule that Prometheus rejects, such as one with `for: 5min`
+  LNT-066: an expression that never returns a series, such as `job="east-*"` or `count(x) == 0`
+  LNT-067: an alert that fires when nothing is wrong, such as a threshold on a counter
+  LNT-068: a rule that misses problems, such as `up == 0` without `absent`
+  LNT-069: a template with a label that the expression drops, such as `{{ $labels.pod }}` after `sum by (job)`
+  LNT-070: a configuration that Prometheus or the API server rejects, such as a timeout longer than the interval
+  LNT-071: a job that gets no data or the wrong data, such as `/federate` without `match[]`
+  LNT-072: an object without effect, such as a rule that no server selects
+  LNT-073: an expression that was not analyzed, such as duration arithmetic or LogQL
 assumed:
   receivers:
     is: activeAlertmanagers

@@ -5,6 +5,10 @@ groups: [cattle.io]
 page: tenancy-models.md
 read: the quotas of each Project; the annotations and ResourceQuotas of its namespaces
 levels: [manifests, state]
+notes:
+- >-
+  The tenancy model gives each namespace the annotation `field.cattle.io/creatorId`, because Rancher deletes only such
+  namespaces with their project.
 assumed:
   project:
     is: field.cattle.io/projectId

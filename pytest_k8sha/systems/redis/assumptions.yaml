@@ -6,6 +6,10 @@ page: databases.md
 read: the role, replication state and keys of each server, with `redis-cli` or `valkey-cli` in its pod
 levels: [manifests, state, behaviour]
 ran: "Redis 7, Valkey 9, OpsTree's operator 0.26.0"
+notes:
+- >-
+  After a partition, OpsTree's Redis Operator may demote the primary that the Sentinels chose. Its Service `NAME-master`
+  follows a failover only every 30 s, and not while a primary that hangs is ready.
 assumed:
   title:
     is: proc-title-template
@@ -69,4 +73,4 @@ not_judged:
 - Redis Enterprise, KeyDB, Dragonfly, and servers that listen only on a Unix socket
 - append-only files as backups, and an archive with the RDB files of several shards
 - OpsTree's images were not run; the tests use their entry points and configuration files
-- with the defaults of OpsTree's operator, AVL-DBS-009 fails; the trials passed after the remedies were applied
+- with the defaults of OpsTree's operator, AVL-DBS-009 fails; the experiments passed after the remedies were applied

@@ -5,7 +5,11 @@ groups: [submariner.io]
 page: service-meshes.md
 read: Gateways and their connections, Clusters, Endpoints, the Submariner and Broker resources; its ServiceExports and ServiceImports
 levels: [manifests, state, behaviour]
-ran: v0.18.1 with VXLAN tunnels; the trial has no automated test
+ran: v0.18.1 with VXLAN tunnels; the experiment has no automated test
+notes:
+- >-
+  FLT-MSH-001 exports its Service from both clusters, and calls its `clusterset.local` name. The tests use two kind
+  clusters.
 assumed:
   source_namespace:
     is: lighthouse.submariner.io/sourceNamespace
@@ -32,5 +36,5 @@ not_judged:
 - IPsec, WireGuard and Globalnet were not run
 - whether a standby gateway takes over
 - the route agents, and whether pods on other nodes than the gateway's reach the tunnel
-- the pods of Lighthouse and the rule that forwards `clusterset.local` to them, which only the trial uses
+- the pods of Lighthouse and the rule that forwards `clusterset.local` to them, which only the experiment uses
 - FLT-SUB-003 and FLT-SUB-004 ran against the real program only in set-ups that pass

@@ -6,6 +6,9 @@ page: monitoring.md
 read: the flags of its containers, ThanosRuler objects, and the external labels of a Prometheus with a sidecar; queries and rules, by the API of Thanos Query
 levels: [manifests, state, behaviour]
 ran: v0.41.0
+lint:
+  LNT-074: flags with which Thanos does not start, such as `--store` since v0.38
+  LNT-075: flags with which Thanos omits or duplicates data, such as a wrong `--query.replica-label`
 assumed:
   removed_flags:
     is: [--store, --metadata, --rule, --exemplar]
@@ -37,6 +40,6 @@ assumed:
     at: https://github.com/thanos-io/thanos/blob/e103a81bd5943697394afcb4fb592b6ffa806c30/docs/components/rule.md
     says: each replica of Rule has its own value of a replica label, by which Query merges them
 not_judged:
-- the long-term data in the object store; the trials ran with sidecars, Query and Ruler
+- the long-term data in the object store; the experiments ran with sidecars, Query and Ruler
 - flags that a shell script passes, and images in other repositories than those of the project and Bitnami
 - the configuration of the object store and of the hash ring

@@ -8,6 +8,28 @@ read: >-
   with its values and its kubeconfig
 levels: [manifests, state, behaviour]
 ran: v0.36.1
+notes:
+- >-
+  A new guest is a release of `chart`, rendered with `helm`. Without `values`, all isolation policies are enabled.
+  Telemetry is off unless the values enable it. The administrator's credentials come from the Secret `vc-NAME`. k8sha
+  connects through a port-forward, unless `exportKubeConfig.server` is set.
+- >-
+  On the host, the persona `admin` is the syncer's service account, through which everything that the guest's
+  administrator does reaches the host. The persona `workload` is the account of the guest's pods.
+- >-
+  With the policies of vcluster's chart, TEN-NET-015 fails. They open port 8443 of the control plane to every pod, and
+  let the control plane connect to that port anywhere. The guest's own pods stay isolated, which TEN-GST-004 shows.
+- >-
+  A guest that syncs namespaces puts its pods into namespaces that the tenant does not list, so its experiments with
+  pods are inconclusive. If the values sync a cluster-scoped kind, such as PriorityClasses, vcluster leaves its copies
+  on the host. TEN-LIF-001 reports and deletes those of its own guest. Delete the others by the label
+  `vcluster.loft.sh/managed-by`.
+- >-
+  The linter recognizes vcluster's values, in a file or in a ConfigMap, by keys that only vcluster has, such as
+  `sync.toHost`.
+lint:
+  LNT-090: values that vcluster rejects or ignores
+  LNT-092: NetworkPolicies that block the guest's API or DNS
 assumed:
   guest_pods:
     is: vcluster.loft.sh/managed-by

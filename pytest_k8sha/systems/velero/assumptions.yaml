@@ -6,6 +6,14 @@ page: backups.md
 read: backups in the object store, Schedules, storage and snapshot locations, resource policies, the flags of the server, and the node agent
 levels: [manifests, state, behaviour]
 ran: "1.18.3"
+notes:
+- >-
+  Velero skips `hostPath` volumes. On kind, create a claim with the annotation `volumeType: local`, or give the
+  StorageClass the annotation `defaultVolumeType: local`.
+- >-
+  `cluster.restore` does not wait for Velero's periodic sync: it creates the Backup object in the other cluster itself.
+  After a test, Velero leaves the encrypted files of volumes in `kopia/NAMESPACE/` of the bucket. Expire
+  `kopia/k8sha-test-` with a lifecycle rule.
 assumed:
   restore_helper:
     is: restore-wait
@@ -142,5 +150,5 @@ assumed:
 not_judged:
 - without a restore plan, which volumes the snapshots of a Backup are of, and restores from the snapshots of a provider
 - strategic merge patches of resource modifiers, which are refused
-- snapshots of volumes in a trial restore beside the application, which restores none
+- snapshots of volumes in a test restore beside the application, which restores none
 - CSI snapshots were not run, and the plugin for AWS took its snapshots from a simulated EC2 API; only file system backups restored real data

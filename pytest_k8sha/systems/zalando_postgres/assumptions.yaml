@@ -6,6 +6,10 @@ page: databases.md
 read: pods by their labels, the servers by `psql` in them, and the postgresql object
 levels: [state, behaviour]
 ran: "2.0.1"
+notes:
+- >-
+  With the operator's defaults, an isolated primary accepts writes until Patroni demotes it. Its PgBouncer can keep
+  connections to a demoted primary for longer than 90 s, and those settings change only in an image of your own.
 assumed:
   application:
     is: application=spilo
@@ -42,4 +46,4 @@ not_judged:
 - the status of the object postgresql, and operators with labels of their own
 - backups with WAL-G, clones, and the replication of standby clusters
 - the Spilo image was not run; the tests use its scripts with Debian's PostgreSQL and Patroni
-- with the operator's defaults, AVL-DBS-011 fails; the trials passed after the remedies were applied
+- with the operator's defaults, AVL-DBS-011 fails; the experiments passed after the remedies were applied
