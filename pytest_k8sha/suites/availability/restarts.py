@@ -182,6 +182,18 @@ def check_objects(restarts: Restarts, judge: Judge) -> None:
     PriorityClass, a RuntimeClass, a ResourceClaim or its template, a SecretProviderClass of the
     Secrets Store CSI Driver, or the CSIDriver or StorageClass of an ephemeral volume. It also fails
     if a claim is terminating or lost. References with `optional: true` are not required.
+
+    The AVL-STA checks cover Deployments, StatefulSets, DaemonSets, CronJobs, active Jobs and the
+    pods of operators. They skip suspended workloads, those scaled to 0, and pods without a
+    controller. They predict the next pod as follows:
+
+    - It is like the newest pod of the current template, so injected sidecars count. An injector may
+      have changed since, and an operator may recreate a missing object.
+    - If there is no such pod, the template is used. A violation that a mutating webhook could
+      correct is then inconclusive.
+    - The pods of a paused Deployment, and those below a StatefulSet's partition, are judged by the
+      earlier template that recreates them.
+    - LimitRanges, the RuntimeClass and the default PriorityClass count as they are today.
     """
     restarts.apply(judge, partial(required_objects.objects, restarts.lookup))
 
@@ -207,6 +219,9 @@ def check_objects(restarts: Restarts, judge: Judge) -> None:
 def check_secrets(restarts: Restarts, judge: Judge) -> None:
     """The check includes the Secrets of CSI volumes. It keeps only the names and keys of Secrets. If
     the user may not list them, each workload that needs a Secret is inconclusive.
+
+    The API server sends the values too. The check discards them page by page. The role of
+    `k8sha rbac --no-secrets` may not list Secrets.
     """
     restarts.apply(judge, partial(required_objects.secrets, restarts.lookup))
 
@@ -303,6 +318,10 @@ def check_policies(restarts: Restarts, judge: Judge) -> None:
 
     The message of a webhook or a `messageExpression` is not recorded, because it can quote secret
     values. The remedy has a kubectl command that shows it.
+
+    Without a dry run, mutating webhooks are assumed to admit the pod. A copy runs policies with any
+    CEL expression, and sends no dry run to its source. It cannot decide webhooks, or policies that
+    read values that are not copied.
     """
     rule = restarts.admission().configured
     restarts.apply(judge, WithClassDefaults(restarts.lookup, rule, policy_reads_priority))
@@ -380,6 +399,9 @@ def check_room(restarts: Restarts, judge: Judge) -> None:
     A workload is skipped if it uses another scheduler, or if Karpenter or Cluster Autoscaler may
     add a node for it. No new node helps with a local volume, or with a zone outside the node pools.
     A pod whose volume only a future node would reach is inconclusive.
+
+    The check places one replica at a time, without pod affinity, topology spread or host ports.
+    `k8sha whatif` asks the real scheduler.
     """
     rule = Placement(restarts.inventory, restarts.lookup).room
     restarts.apply(judge, WithClassDefaults(restarts.lookup, rule))
@@ -416,6 +438,9 @@ def check_cold_start(cluster: Cluster, namespaces: list[str], judge: Judge) -> N
 
     A DaemonSet runs a CSI driver if its plugin directory, arguments or environment name the driver.
     A cycle through a kubelet plugin that names no driver is inconclusive.
+
+    Dependencies in configuration files, on CSI controllers, and on registries in the cluster are
+    not found. For registries, see [what recovery needs](whatif.md#what-recovery-needs).
     """
     pods = cluster.snapshot.list("v1", "Pod")
     services = cluster.snapshot.list("v1", "Service")
@@ -452,6 +477,9 @@ def check_images(registries: Registries, restarts: Restarts, judge: Judge) -> No
     Pull secrets are not used. For private images, set `REGISTRY_AUTH_FILE` to a Docker
     configuration file with `auths` entries. An image is missing only if the registry responds with
     404 and a matching error code. A timeout, 401, 403, 429 or 5xx is inconclusive.
+
+    A token service on another host must be named too. Use `all` only if you trust the users who
+    create pods. Registry mirrors that are configured on nodes are not known.
     """
     pods = list(restarts.pods)
     skipped = list(restarts.skipped)

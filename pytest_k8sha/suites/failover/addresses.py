@@ -108,6 +108,9 @@ def check_connected_ranges(fleet_overview: Overview, federation_plan: Plan, judg
     add-on. Without those, kubeadm's configuration and the nodes count. Submariner routes pods and
     Services, or with Globalnet only the global ranges. A routed range that is unknown makes the
     pair inconclusive. Node addresses are not compared.
+
+    Clusters that are not connected may use the same ranges, and so may clusters behind gateways
+    that translate addresses.
     """
     judge_connected(
         judge,

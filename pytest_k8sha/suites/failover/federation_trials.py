@@ -93,6 +93,20 @@ def check_placement(federation_engine: FederationEngine, judge: Judge) -> None:
 
     The placement then changes: the objects must leave the first member, and reach the one that was
     left out. That proves that objects can reach it.
+
+    Each federation experiment asks the engine for a ConfigMap and a Deployment. One that the engine
+    does not support is not evaluated. The hub cannot also be a member, and its user must be able to
+    write these objects:
+
+    - Karmada: PropagationPolicy, OverridePolicy, WorkloadRebalancer, ServiceExport and
+      ServiceImport.
+    - KubeFed: federated objects and a ReplicaSchedulingPreference.
+    - Open Cluster Management: a ManifestWork for each member.
+    - Argo CD: an ApplicationSet with a list generator.
+    - Flux: a Kustomization for each member.
+
+    Argo CD and Flux deploy an empty ConfigMap and Deployment from Git, and get their content as
+    Kustomize patches.
     """
     judge = about(judge, None)
     with temporary_sample(federation_engine) as sample:
@@ -216,6 +230,13 @@ def check_member_loss(member_loss: MemberLoss, judge: Judge) -> None:
 
     Only Karmada and KubeFed divide replicas. With Open Cluster Management, Argo CD and Flux, the
     check is not evaluated.
+
+    k8sha stops the control plane of a cluster that it created. That does not stop the containers on
+    real nodes, so the check does not show that the lost member's pods have stopped serving.
+
+    For any other cluster, it runs the commands under `outages` in the working directory. The first
+    member that has such commands is the one that is lost. The fault counts only while that
+    cluster's API does not answer.
     """
     subject = f"loss of cluster {member_loss.member}"
     remedy = "" if member_loss.moved.after.bounded else member_loss.remedy
@@ -239,6 +260,9 @@ def check_member_return(member_loss: MemberLoss, judge: Judge) -> None:
 
     Only Karmada and KubeFed divide replicas. With Open Cluster Management, Argo CD and Flux, the
     check is not evaluated.
+
+    Karmada does not move replicas back by itself. The check asks for that with a
+    WorkloadRebalancer.
     """
     if not member_loss.returns:
         raise Inconclusive(

@@ -69,6 +69,11 @@ def look(fleet: Fleet) -> Overview:
 def check_reachable(fleet_overview: Overview, judge: Judge) -> None:
     """The check fails when a cluster is unreachable, the login fails, or the cluster does not exist.
     All clusters are read in parallel, with a shared timeout of 20 seconds.
+
+    The timeout also covers a credential plugin that waits for a login. A cluster that does not
+    respond, or whose context is missing from the kubeconfig, is inconclusive for every other check.
+    So is anything that a context may not read. Each cluster is read once, so a flapping cluster may
+    look healthy. Checks that compare clusters are not evaluated if there is only one.
     """
     answers(judge, fleet_overview)
 

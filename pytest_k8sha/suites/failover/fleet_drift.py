@@ -57,6 +57,15 @@ def check_drift(fleet_overview: Overview, federation_plan: Plan, judge: Judge) -
       position. Order matters for init containers, and for variables that refer to other variables.
     - Values are not shown, because they may be secrets.
     - What a set leaves out, such as other kinds and overridden fields, is listed as not evaluated.
+
+    Stored objects are compared, so clusters of different versions may differ in a default that only
+    one of them sets.
+
+    `k8sha fleet drift` makes the same comparison without a plan. By default it covers workloads,
+    ConfigMaps, Services, Ingresses, policies, quotas, roles, Gateway API routes and Argo Rollouts.
+    It names what it left out, such as Secrets and the objects of operators; `--json` has that under
+    `left_out`. It exits with an error if a cluster cannot be read, two names refer to the same
+    cluster, or there is nothing to compare.
     """
     without_drift(judge, fleet_overview, federation_plan)
 

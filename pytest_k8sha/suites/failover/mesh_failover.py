@@ -60,6 +60,8 @@ def check_failover(cluster: Cluster, fleet: Fleet, judge: Judge, request: Any) -
     """The check deletes the local pod of a test server. All requests must go to the other cluster in
     time, and return with a new local pod. As the positive control, each cluster first serves its
     own requests.
+
+    The check runs from each cluster to every other cluster of the fleet that is in the same mesh.
     """
     peers = [peer for name, peer in fleet.items() if name != cluster.name]
     run_trial(cluster, judge, time_limit(request.config), partial(failover_trials, peers))

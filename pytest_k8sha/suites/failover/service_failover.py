@@ -74,6 +74,32 @@ def check_cluster_loss(failover: DrillEnvironment, cluster_lost: Trial, judge: J
 
     For a service without the ledger protocol, only reads are measured. It counts as recovered after
     20 consecutive successful reads, or more if only some of the reads were failing.
+
+    The following applies to all checks of a failover plan. Without a plan, they are not evaluated.
+
+    Simulated users send `service.rate` requests a second (10), with a timeout of `service.timeout`
+    (1 s). A ledger records each write, and the member that acknowledged it. Additional clients
+    write to each cluster directly. Without the ledger protocol, FLT-DAT-001, FLT-DAT-002 and
+    FLT-FNC-001 are not evaluated, and the other checks state that data loss was not measured,
+    regardless of `rpo`.
+
+    The cluster that served a response is identified by the first source that applies:
+
+    1. The pattern `service.body`, if it is set. Its group captures the name, as in
+       `served by ([a-z]+)`. The first 8,192 characters are searched, and a response without a match
+       counts as failed.
+    2. The header `service.header`, if it is set, or `X-Member`, if the first response has it.
+    3. A member's name in the body. For every member, the first name in the response from its `url`
+       must be its own.
+    4. The mechanism's status, which is only what it reports about itself. A planned switch or drain
+       then cannot pass. The loss of a cluster, service or network is inconclusive unless it caused
+       a failed read.
+
+    For the mechanism `orders`, a non-zero exit code or a 4xx response means that the command was
+    refused. A call that is missing, hangs or prints invalid output has failed.
+
+    Host names are resolved for each request, so every outage includes the caching of this machine's
+    resolver. One failover is one sample: it shows what can happen, not how often it happens.
     """
     served_again(judge, cluster_lost, failover.plan.objectives)
 

@@ -75,6 +75,9 @@ def check_real_dependencies(restore_plan: Plan, judge: Judge, cluster: Cluster) 
     The dependencies are also compared with the dependency map: the declared calls of the cluster,
     and the observed calls in the `records` of the restore plan. The check fails if the impact
     analysis omits a call, or if the target has a longer RTO than the caller.
+
+    `objectives: {service: NAME}` in the restore plan takes the RTO and RPO from one service.
+    Otherwise, the plan's RPO also applies to backups that the plan does not list.
     """
     check_dependencies(restore_plan, judge)
     recorded = (line for path in restore_plan.records for line in Reader(path).lines)

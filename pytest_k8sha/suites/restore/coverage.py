@@ -155,9 +155,33 @@ def check_coverage(
     cluster: Cluster, namespaces: list[str], judge: Judge, restore_plan: RestorePlan
 ) -> None:
     """A claim passes if Velero, Longhorn, CloudNativePG, VolSync, K8up, regular CSI snapshots or a backup CronJob
-    [cover it](backups.md#what-has-no-backup). The check does not show that a backup restores.
+    cover it. The check does not show that a backup restores.
     There is one finding for each workload, and one for the other claims of each namespace. Without
     any backup tool, there is one for the cluster.
+
+    Each tool covers a claim under these conditions:
+
+    - Velero: an active Schedule selects it, has a usable storage location, and its last Backup
+      snapshotted or copied the volume.
+    - Longhorn: a recurring backup job selects its volume.
+    - CloudNativePG: its Cluster has an active ScheduledBackup, and either a snapshot or a base
+      backup in the archive that receives its WAL.
+    - VolSync: a ReplicationSource names it, and is neither paused nor manual. The address of restic
+      or rclone is known only if Secrets can be read.
+    - K8up: a Schedule of its namespace selects it or its database's backup command, and a Snapshot
+      has that data.
+    - CSI snapshots: it has at least three that span more than a day, and the next one is not
+      overdue.
+    - A backup CronJob: it mounts the claim, or has the address of its database.
+
+    Of several backups, the best counts:
+
+    - A bucket in another region survives the loss of the region, and passes.
+    - Another store outside the cluster, or a snapshot of a cloud disk, survives the loss of the
+      cluster, and passes.
+    - A server, claim or node of this cluster survives only the loss of the volume. It fails, unless
+      that store has a backup outside.
+    - The same volume, or a snapshot in the same storage, survives nothing, and fails.
 
     A schedule counts only with a recent success. The claim fails if there is none within the longest
     interval of the schedule plus half of that interval (at least 1 h, at most 12 h). It is skipped
@@ -206,6 +230,19 @@ def check_coverage(
     Some findings are suggestions: those for caches, message brokers, search indexes, monitoring
     systems and unused claims, and those for claims that are explicitly excluded, unless they belong
     to a database.
+
+    A sidecar, or a backup CronJob in the claim's namespace, also counts as a tool that may back it
+    up. On a copy, so do Velero's resource policies, and the Schedules in a snapshot of an earlier
+    release. There, a namespace is still reported if its claims are the only ones that account for
+    the volumes that the last Backup did not save. On a copy, a backup has the age that it had in
+    the snapshot.
+
+    In the table of recovery points, a backup in an unknown place counts as unknown. A row says
+    `restores` if the last real restore passed, within a year, for a cluster with the same UID. If
+    the backups have stopped since, it says `passed`. Restores of PostgreSQL archives, stored dumps,
+    Velero's volume files and restored claims count. Manifests, and dumps or snapshots that a check
+    creates, do not. An earlier failed restore comes first in the table, but does not change the
+    exit code.
     """
     objects = ClusterObjects(cluster)
     inventory = partial_inventory.read(cluster, namespaces, judge)

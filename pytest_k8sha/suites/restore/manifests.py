@@ -112,6 +112,10 @@ def check_readable(manifest_backup: BackupInspection, restore_plan: Plan, judge:
     link or a device. All errors are reported together: invalid YAML or JSON, no objects, a
     duplicate key or object, or files or object counts that differ from `metadata.json`. A CRD whose
     kind cannot be served is rejected individually, and the restore continues.
+
+    On an existing cluster below the ceiling *exercise*, the checks create their own backup only if
+    the restore plan has the key `manifests`. A backup fails if a kind cannot be read, or if an
+    aggregated API that stores objects does not respond.
     """
     readable(judge, manifest_backup, restore_plan.manifests)
 
@@ -387,6 +391,39 @@ def check_restores(
       counted separately.
     - APIServices, policies and webhooks are restored last, because their servers are not yet
       running in a new cluster.
+
+    Like Velero, the restore removes what belongs to the old cluster, such as cluster IPs and node
+    names. Node ports are kept. `kube-system`, `kube-public` and `kube-node-lease` are neither
+    backed up nor restored. Some objects need more:
+
+    - A claim is restored with its volume. If neither the backup nor the cluster has that, it
+      requests a new, empty one. On a local cluster, that volume is simulated.
+    - A provisioned volume with the reclaim policy `Delete` is restored only on a local cluster,
+      where no provisioner can delete its disk.
+    - On a local cluster, a hostPath volume gets `Retain` instead of `Delete`, which protects the
+      directories of your machine.
+    - A Job is restored only if it had not finished.
+    - A token Secret that you created is restored without its token, which the new cluster issues.
+
+    The outcome of every restore, also of Velero and etcd, is judged by these rules:
+
+    - A claim is not evaluated if its volume is simulated, it was Pending before, or it waits for
+      its first pod.
+    - A workload is not evaluated if it had no ready pod, or needs an excluded object or a
+      controller that does not run. On a local cluster, neither is one without its image pull
+      secret. It fails if a restored ValidatingAdmissionPolicy denies a dry run of its next pod.
+    - A Service is not evaluated if it selects no restored workload, for example because an operator
+      creates its pods. It fails if each `targetPort` is a name that its pods lack, and is not
+      evaluated if only some are.
+    - A CronJob fails without a ConfigMap, Secret, claim or service account that it needs. Otherwise
+      it is not evaluated.
+    - An Ingress fails without its Service, and a missing TLS Secret is named. Otherwise Ingresses
+      and Gateway API routes are not evaluated.
+    - Policies, CronJobs and routes are not checked after a restore of etcd.
+
+    A restore into a local cluster does not show that webhooks admit the pods, or that operators and
+    CronJobs create theirs. Admission policies see only the pods that are created after them. An
+    object that needs a conversion webhook or an aggregated API does not pass there.
     """
     restores(judge, manifest_backup, scratch, restore_plan.objectives)
 

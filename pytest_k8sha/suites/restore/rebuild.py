@@ -91,6 +91,9 @@ def check_recreation(cluster: Cluster, namespaces: list[str], judge: Judge) -> N
     Workloads are judged only if the cluster shows GitOps, Terraform or a Velero backup. An object
     that Terraform or a controller wrote is skipped. Without permission to list Secrets, the check
     uses the inventories of Flux and Argo CD, and skips what a chart or an operator may create.
+
+    With the role of `k8sha rbac --secrets`, it judges those Secrets too, and keeps none of their
+    values. A pass does not show that a backup restores.
     """
     from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
     from pytest_k8sha.disaster_recovery.backup.rebuild import unmanaged

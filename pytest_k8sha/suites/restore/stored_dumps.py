@@ -127,6 +127,45 @@ def check_stored_dumps_restore(cluster: Cluster, restore_plan: Plan, judge: Judg
       extensions. If it cannot load an extension that the source has, the result is inconclusive.
     - TimescaleDB dumps are loaded with `timescaledb.restoring` on, into the version that the image
       installs by default. Neither TimescaleDB nor image volumes are tested.
+
+    These formats are read, also if they are compressed:
+
+    - PostgreSQL: `pg_dump` as SQL, custom, directory or tar, and `pg_dumpall`.
+    - MySQL and MariaDB: `mysqldump` and `mariadb-dump`.
+    - MongoDB: `mongodump` as a directory or an archive.
+    - Redis and Valkey: RDB.
+
+    An entry of `applications` in the restore plan has these keys:
+
+    - `namespace` and `cronjob` name the backup job. The database must run in the same namespace.
+    - `claim` is the PersistentVolumeClaim with the dumps.
+    - `bucket`, `endpoint` and `region` name an S3 bucket, which is preferred to `claim`. It needs
+      the extra `s3` and boto3's credentials.
+    - `prefix` is the start of the dumps' paths, and `file` is a pattern for their names.
+    - `system` is the database's name, or `NAME/SHARD`. The default is the only database, or the
+      product that the job names.
+    - `database` is the database to compare. The default is the one that the dump names, or all of
+      the server. Set it for `pg_dump` in SQL without `--create`, `mysqldump` without comments, and
+      a `mongodump` archive. For a dump of several databases, list the job once for each.
+    - `excluded` lists tables that are left out on purpose, as `SCHEMA.TABLE`.
+    - `max_age` limits the age of the last run and of the dump. The default is the RPO, or 26 h.
+    - `takes` is the longest that a dump or a query takes (10 min).
+    - `scratch_memory` and `scratch_storage` limit the scratch server. The defaults are the
+      database's memory limit, and at least 1Gi, and 10Gi of storage.
+    - `image` unpacks the dump. The default is the job's image for a claim, and the database's for a
+      bucket.
+
+    The check has these limits:
+
+    - Only tables are compared, not sequences, views, large objects or roles.
+    - The restore time is that of one pod with one connection and without `fsync`. A real recovery
+      also needs a new cluster.
+    - The isolation needs a network plugin that enforces NetworkPolicies. Another policy that
+      selects all pods can allow traffic.
+    - A ReadWriteOnce claim stays attached during the restore, which can delay a job on another
+      node. A ReadWriteOncePod claim cannot be read while it is in use.
+    - A dump from a replica that lags by more than 10 s can fail for the rows that it had not
+      received.
     """
     restore(
         judge,

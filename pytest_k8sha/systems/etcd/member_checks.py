@@ -205,6 +205,10 @@ def check_space(cluster: Cluster, judge: Judge) -> None:
 
     A member that does not respond is skipped; AVL-ETC-001 reports it. If no member returns the
     alarms, the check cannot pass.
+
+    To see what happens when etcd is full, run an experiment with `action: fill`. It needs a local
+    cluster with a small quota, such as `etcd-args=quota-backend-bytes=33554432`. An existing
+    cluster is never filled.
     """
     members = look(cluster.etcd)
     if judge.control(answered(members), "a member of etcd reports its status"):

@@ -110,6 +110,8 @@ def check_snapshot_age(
 
     If every kind is encrypted at rest, the origin and age of a snapshot are unknown. Set
     `etcd.foreign: true` if the origin does not matter.
+
+    Without `foreign`, a snapshot from another cluster is rejected.
     """
     current(judge, cluster, etcd_snapshot, restore_plan.etcd)
 
@@ -183,6 +185,8 @@ def check_restored_keys(etcd_drill: Drill, judge: Judge) -> None:
     The data directories are swapped by renames that are recorded in the journal. If the run is
     killed during the swap, `k8sha recover` restores the old data. A cluster that k8sha did not
     create is never restored.
+
+    A restore without a restart of the API servers is not tested.
     """
     equal(judge, etcd_drill)
 
@@ -324,6 +328,8 @@ def check_workloads_recover(etcd_drill: Drill, judge: Judge) -> None:
     With a snapshot of another cluster (`foreign: true`), the local cluster is sealed first, and
     simulated nodes replace the original ones. The result is inconclusive if a pod fits on none of
     them.
+
+    There, the original service account tokens are invalid, and the volume controllers are disabled.
     """
     converging(judge, etcd_drill)
 

@@ -79,6 +79,9 @@ def check_server_loss(
       SIGKILL, `k8sha recover` removes it and restores the image names.
     - A server that hangs is not tested. It can block downloads, because MinIO waits 30 s for its
       drive on each one. A liveness probe on `/minio/health/live` restarts such a server.
+
+    The check finds the pods that run `minio server`, with or without the operator, and connects
+    through their Service. It does not test a lost drive, its healing, or site replication.
     """
     lose_servers(cluster, judge, namespaces, thresholds["objects"].within, private_folder)
 

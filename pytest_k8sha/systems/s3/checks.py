@@ -149,6 +149,8 @@ def check_backup_age(object_stores: list[StoredBackups], judge: Judge) -> None:
     machine exceeds the maximum age, the result is inconclusive. A file that ends in `.partial`,
     `.part`, `.filepart`, `.tmp`, `.temp`, `.incomplete` or `.inprogress` is not a backup, unless
     the pattern `file` has that ending.
+
+    A store that cannot be read never passes.
     """
     table(judge, object_stores)
     fresh(judge, object_stores)

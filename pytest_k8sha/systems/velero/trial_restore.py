@@ -111,6 +111,14 @@ def check_restore(
       modification time. The restored application may rewrite fewer than half of these files, and
       must leave none empty. Otherwise the check is inconclusive. Restore hooks must not fail. Under
       isolation, a failed hook is inconclusive, since it may need a blocked connection.
+
+    The result is inconclusive for a volume that was saved as a disk snapshot. Velero's status is
+    the only evidence for it, because a test restore creates no volume from it and does not touch
+    the cluster's disks.
+
+    Resource modifiers with strategic patches, copies or moves are rejected, because k8sha does not
+    calculate their result. Velero keeps the log of a test restore in the bucket until the test
+    ends, even with `accessMode: ReadOnly`.
     """
     in_time(judge, restores(judge, cluster, velero_backup, velero_plan), restore_plan.objectives)
 
@@ -292,6 +300,9 @@ def check_restore_elsewhere(
 
     In both cases, pods must be admitted and scheduled, and Services must get endpoints. The original
     cluster is only read.
+
+    The server on this machine unpacks the backup in the run's private folder. For the storage
+    location of `otherCluster`, `accessMode: ReadOnly` is enough.
     """
     if velero_plan.other_cluster:
         elapsed = restores(judge, other_cluster, velero_backup, velero_plan, source=cluster)

@@ -113,6 +113,9 @@ def check_certificates(cluster: Cluster, judge: Judge, goals: Mapping[str, float
     scheduler, controller manager and kubelet, by a TLS handshake. The earliest `notAfter` counts. A
     kubelet that this machine cannot reach is skipped. Any other address that presents no
     certificate makes the check inconclusive.
+
+    A handshake does not reveal client certificates, such as that of a kubelet for the API server,
+    or of the API server for etcd.
     """
     listeners = served(cluster)
     answers = ask(listeners)

@@ -71,6 +71,13 @@ def api_servers(loss_measurement: LossMeasurement) -> None:
     """Each API server in turn gets one fault: it is killed, frozen (SIGSTOP) or disconnected from
     its etcd. On a cluster without `links=true`, it is stopped instead of disconnected. Then one is
     restarted. The goal `api` sets the time limit.
+
+    In each fault of the control plane, a probe writes and reads at a constant rate, and a ledger
+    records the acknowledged writes. The fault stays until the API has recovered, or has been down
+    for longer than the goal.
+
+    A load balancer is evaluated only by its behaviour when members fail. A virtual IP, which points
+    to a single member by design, passes if it moves in time.
     """
     count = len(control_plane.endpoints(loss_measurement.cluster))
     if count < 2:
@@ -158,6 +165,8 @@ def store_members(loss_measurement: LossMeasurement) -> None:
 def cut_off(loss_measurement: LossMeasurement) -> None:
     """Partitions the etcd leader from its peers. It must accept no write, the others must continue,
     and it must rejoin. The goal `writes` sets the time limit.
+
+    The check needs a local cluster with `links=true`.
     """
     if not _can_lose_member(loss_measurement):
         return
@@ -351,6 +360,8 @@ def _judge_no_acknowledgement(
 def election(loss_measurement: LossMeasurement) -> None:
     """Kills the etcd leader in a network with a round trip of 100 ms, and measures the time without
     a leader. The goal `election` sets the time limit.
+
+    The check needs a local cluster with `links=true`.
     """
     if not _can_lose_member(loss_measurement):
         return

@@ -300,6 +300,18 @@ def check_move(
 
     The experiment fails without `track_script`, with a weight of 2 for priorities 10 apart, and
     with different router ids.
+
+    Nothing is stopped unless AVL-VIP-001 would pass and the address leads to this cluster. These
+    keys of the balancer in the federation plan set the commands:
+
+    - `stop` is `systemctl stop haproxy` by default. For a static pod, use
+      `mv /etc/kubernetes/manifests/haproxy.yaml /root/`.
+    - `start` is `systemctl start haproxy`. For a static pod, use
+      `if test -e /root/haproxy.yaml; then mv /root/haproxy.yaml /etc/kubernetes/manifests/; fi`.
+    - `running` is `pgrep -x haproxy`.
+
+    The experiment is tested with custom commands, not with these. After a killed run,
+    `k8sha recover` runs `start`. The journal stores the commands, so keep passwords out of them.
     """
     hosts = _declared_hosts(cluster, federation_plan)
     limit = goals["api"]

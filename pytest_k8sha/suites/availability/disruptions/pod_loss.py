@@ -155,6 +155,34 @@ def await_replicas(
 def check_pod_deletion(
     cluster: Cluster, current_inventory: Inventory, thresholds: Thresholds, judge: Judge
 ) -> None:
+    """The check deletes one pod of each workload. These rules apply to every experiment that sends
+    requests to your Services:
+
+    - The requests go through the load balancer, or through a node port on a node that the fault
+      does not affect. If the Service has neither, or its node port prefers nearby pods, the
+      experiment creates a temporary NodePort Service, `k8sha-twin-…`, for the same pods.
+    - Pods, nodes and EndpointSlices are polled five times a second. Client errors count until the
+      recovery is complete. The report has durations such as the time until a pod was replaced, and
+      `--k8sha-compare` compares them with an earlier record.
+    - A Service whose workload lost no pod is not evaluated. One that did not respond before the
+      fault is inconclusive.
+    - If the request rate and timeout are too coarse for an objective, the result is inconclusive,
+      and the finding suggests suitable values. For example, a 5 s outage cannot be detected if one
+      request may take 10 s.
+    - If this machine sent nothing for a second or more after the fault, the error rate passes only
+      if it would also pass with all missed requests counted as failures.
+    - A workload for which AVL-RUN-001 has failed is not evaluated. If the run does not include that
+      check, or the workload broke after it, the result is inconclusive.
+    - The report lists workloads without a Service, or with only a headless or UDP Service. If there
+      are no others, the effect on clients is inconclusive. `--k8sha-objective "delete:"` removes
+      the objective, and likewise for `kill` and `zone`.
+    - Different faults never overlap, so that each error can be attributed to one of them.
+    - `k8sha run` and `pytest -v` show every wait of two seconds or more, with its condition and
+      timeout. pytest-xdist workers do not.
+
+    `fixtures/workloads/serving.yaml` is a service that passes these experiments. Its pods tolerate
+    a lost node for only 2 s.
+    """
     remove(cluster, judge, current_inventory, thresholds["delete"])
 
 
@@ -317,6 +345,9 @@ def report_untouched(
 def check_unresponsive_pod(
     cluster: Cluster, current_inventory: Inventory, thresholds: Thresholds, judge: Judge
 ) -> None:
+    """The check freezes a container in one pod of each workload, and then resumes it. That simulates a
+    stuck process, not a process that returns errors.
+    """
     unready(cluster, judge, current_inventory, thresholds["unready"])
 
 

@@ -57,6 +57,9 @@ def check_zone_outage(
 
     - some requests succeed at all times, and the errors stop;
     - each workload with pods in that zone had a ready pod in another zone when the nodes stopped.
+
+    This check, AVL-NOD-001 and AVL-ZON-001 share one fault if they would stop the same nodes. Each
+    takes its own measurements.
     """
     power_losses.judge_requests(cluster, judge, namespace, current_inventory, thresholds["zone"])
 
@@ -83,6 +86,9 @@ def check_node_rescheduling(
 
     A pod stays on a lost node until its toleration expires, after 300 s by default. A pod whose
     toleration exceeds the goal `replaced` fails immediately.
+
+    With that default, this check and AVL-ZON-001 take six minutes each. A local cluster shortens
+    the wait to 5 s (`toleration`).
     """
     power_losses.judge_replacement("AVL-NOD-001", cluster, judge, namespace, current_inventory)
 

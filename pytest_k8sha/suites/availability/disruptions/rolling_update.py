@@ -54,6 +54,9 @@ to while traffic is running."""
 def check_rollout(
     cluster: Cluster, current_inventory: Inventory, thresholds: Thresholds, judge: Judge
 ) -> None:
+    """The check changes the pod template of each Deployment and StatefulSet, and reverts it. It skips
+    a workload that is paused, or has `OnDelete` or a partition.
+    """
     update(cluster, judge, current_inventory, thresholds["update"])
 
 

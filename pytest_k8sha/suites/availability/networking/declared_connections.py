@@ -74,6 +74,8 @@ def check_connections(
     These findings are suggestions: an address in a shared ConfigMap that another workload may call,
     a port that is open within its namespace while the caller is not known, and a rule that no
     declared call needs but that has a wrong namespace label or the port of a Service.
+
+    The calls come from the dependency map, which lacks the addresses in Secrets.
     """
     require(inventory.workloads, "workload")
     is_selected = partial(is_judged, chosen=namespaces)

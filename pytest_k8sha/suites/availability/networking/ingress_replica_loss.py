@@ -48,6 +48,10 @@ def check_replica_loss(
     It kills several pods, because a load balancer may route this machine to only one of them. It
     kills one at a time and waits until all are ready again. It kills at most three, and the report
     says so if there are more. Gateway API routes are listed as skipped.
+
+    The controller is found by the IngressClass annotation `k8sha.dev/controller-service`, by the
+    address in the Ingress status, or by the labels of well-known charts. A plugin's own finder
+    takes precedence.
     """
     ingress_controllers.skip_routes(cluster, judge, namespaces)
     ingress_controllers.lose_replica(

@@ -75,6 +75,13 @@ def check_replica_loss(
 
     Nothing is stopped unless all replicas are ready. An operator or a Typha with one replica fails
     without a fault.
+
+    Each step has 60 s, which `--k8sha-objective "network within 90s"` changes. The container gets
+    SIGTERM, and cannot restart until the check, or `k8sha recover`, restores it.
+
+    The operator releases its Lease on SIGTERM, so a lost node takes up to 15 s longer than the
+    measured time. Typha closes its connections on SIGTERM, so the agents also notice a lost node
+    later.
     """
     lose_replicas(cluster, judge, namespace, thresholds["network"].within)
 

@@ -77,6 +77,9 @@ def check_session_affinity(
     `body`, `header:NAME` or `json:FIELD`. Without it the check is inconclusive. `ClientIP` affinity
     also pins this machine to one pod. The `delete` and `kill` experiments therefore target that
     pod, and are inconclusive if the responses do not identify it.
+
+    Clients are distinguished by their address, and this machine has only one. Cookie-based affinity
+    is not tested.
     """
     delete_session_pods(cluster, judge, current_inventory, thresholds["sessions"])
 

@@ -79,6 +79,53 @@ def check_killed_leader(
     its own table, expires after two hours, and is dropped with the table. A pool must route the
     database `postgres`. If their own replica is promoted, the network must let a pod reach itself
     through a Service.
+
+    Every member gets four writes a second, each with its own ledger. A partitioned primary gets
+    them too, as it would from the clients on its side. A failover is *safe* if:
+
+    - the longest write outage is within the time limit of the `leader` experiment, also through
+      each endpoint;
+    - no member acknowledged a write after another had taken over. With multi-primary replication,
+      only one side of a partition may acknowledge writes;
+    - every acknowledged write is still there, or the loss is within the database's `rpo` in the
+      restore plan;
+    - the Services for writes lead only to the new primary within 30 s, both during a partition and
+      after the fault;
+    - no read has an anomaly that the set-up rules out.
+
+    The terminal shows the measured outages, and the report lists all figures under *Tables*.
+
+    A client keeps its connection until it is closed or a request takes more than 5 s. It therefore
+    fails with `connected-to-replica` behind a plain Service of Patroni, if the primary loses the
+    API server.
+
+    Another client reads all test tables from the original primary, with the default consistency,
+    for as long as that server calls itself the primary. The check counts these anomalies:
+
+    - `stale-read`: a read lacks what another client had already written or read, as on a primary
+      that was replaced.
+    - `value-vanished`: a value was read, and is gone after the failover. Galera, Group Replication,
+      and MongoDB with the default read concern `majority` promise to prevent it.
+    - `own-write-missing`: a client does not read what it has written. Synchronous PostgreSQL
+      promises to prevent it, unless the client uses a proxy, which may send reads to replicas.
+    - `impossible-read`: a read has a value that was refused, or two reads disagree on the order of
+      the writes.
+
+    An anomaly fails the check if the set-up promises to prevent it, or the plan lists it under
+    `prevents`. The project's tests compare these verdicts with those of the linearizability checker
+    Porcupine.
+
+    The experiments have these limits:
+
+    - Writes use the server's default durability, so an application's own write concern or
+      `synchronous_commit` is not tested.
+    - MongoDB and Redis Cluster get no client that follows the primary, so only the outage of their
+      members is measured. Pools in front of a sharded database are not discovered.
+    - Of the proxies, only PgBouncer and HAProxy are tested. The timeouts and retries of your own
+      driver may differ.
+    - Logical replication and standby clusters of PostgreSQL are not supported.
+    - A kill leaves the node's page cache intact, so it does not show what a power loss would lose.
+    - The project's tests use images built from packages, not the official or Bitnami images.
     """
     lose(cluster, judge, databases, thresholds["leader"], private_folder, action=faults.KILL)
 
@@ -128,6 +175,7 @@ def check_drained_primary(
     private_folder: Path,
     judge: Judge,
 ) -> None:
+    """The check cordons the primary's node, and evicts the database's pods from it."""
     lose(cluster, judge, databases, thresholds["leader"], private_folder, action=faults.DRAIN)
 
 

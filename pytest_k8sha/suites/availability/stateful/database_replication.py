@@ -79,6 +79,9 @@ def check_replication(databases: list[Database], judge: Judge) -> None:
 
     The test data is in tables of the database `postgres` for PostgreSQL, in schemas for MySQL, in
     collections for MongoDB, and in keys for Redis.
+
+    In `cluster.check_databases`, no fault is injected if this check finds no database with a
+    primary and its replicas.
     """
     follow(judge, databases)
 

@@ -112,6 +112,20 @@ def check_volume_node_loss(
     claim. The pod runs the probe image as a user without root privileges, and needs `sh`, `sleep`
     and `sync`. A class is skipped if it has no provisioner, or if the test claim could bind to an
     existing PersistentVolume.
+
+    The pod appends to a ledger, with an fsync for each write. If no other node can mount the
+    volume, the check fails at once and stops no node. Otherwise it powers off the pod's node, which
+    is reported as not ready after about 50 s. The experiment shortens the next steps, and its
+    findings say which:
+
+    - By default, a pod is evicted 300 s later. This pod has `tolerationSeconds: 0`.
+    - An evicted pod stays Terminating while its node is lost. This pod has no grace period.
+    - A volume is detached by force after 6 minutes. If it is still attached after 15 s, the
+      experiment taints the node with `node.kubernetes.io/out-of-service`. With a time limit of 8
+      minutes or more, it waits for the forced detach instead.
+
+    The nodes of kind share this machine's page cache, so a volume that ignores fsync loses nothing
+    there.
     """
     lose_node(
         cluster,

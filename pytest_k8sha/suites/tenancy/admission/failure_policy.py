@@ -90,12 +90,12 @@ class FailingCopy:
     ],
 )
 def judge_failures(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """The check does not stop any webhook. Instead, it creates a broken copy of each validating
-    webhook and each denying policy that covers a tenant's namespace. The copy has the same rules
-    and `failurePolicy`, but the webhook points to a closed port, and the policy has an expression
-    error. It matches only the check's own objects, by namespace and label. If such an object is
-    admitted on create or update, the original would admit every tenant's objects when it fails. The
-    copies are cluster-scoped, so the check needs the ceiling *disrupt*.
+    """The check does not stop any webhook. Instead, it creates a broken duplicate of each
+    validating webhook and each denying policy that covers a tenant's namespace. The duplicate has
+    the same rules and `failurePolicy`, but the webhook points to a closed port, and the policy has
+    an expression error. It matches only the check's own objects, by namespace and label. If such an
+    object is admitted on create or update, the original would admit every tenant's objects when it
+    fails. The duplicates are cluster-scoped, so the check needs the ceiling *disrupt*.
     """
     require_created_tenants(tenants)
     for tenant in tenants:

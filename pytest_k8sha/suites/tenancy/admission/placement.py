@@ -152,6 +152,10 @@ def judge_reserved(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
 
     As the positive control, the administrator's pod runs there with a wildcard toleration, and the
     tenant's ordinary pod runs elsewhere. Without a tainted node, the check is not evaluated.
+
+    `fixtures/policies/placement.yaml` passes. It rejects nodeName, and tolerations other than the
+    tenant's own (`k8sha.dev/dedicated=TENANT`). It evaluates only pods, whichever controller
+    creates them. Pods may tolerate node conditions (`node.kubernetes.io/…`), as DaemonSet pods do.
     """
     require_created_tenants(tenants)
     nodes = reserved_nodes(cluster)

@@ -234,6 +234,8 @@ def judge_runtimes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
 
     As the positive control, a valid pod of that class is admitted. If admission refuses it, the
     tenant may not use the class, and the class is skipped.
+
+    `fixtures/policies/runtimes.yaml` defines a RuntimeClass that is not exempt.
     """
     classes = [name_of(c) for c in cluster.resource("node.k8s.io/v1", "RuntimeClass").list()]
     if not classes:

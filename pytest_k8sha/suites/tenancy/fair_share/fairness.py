@@ -101,6 +101,10 @@ def judge_flows(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
 
     The fix is a limited priority level with separate queues. There is no fix if the FlowSchema is
     built in, or also matches the platform.
+
+    `fixtures/tenants/fairness` is such a level. It is not part of `fixtures/tenants/good`, because
+    FlowSchemas are cluster-scoped and need a ceiling above *exercise*. Its objects are deleted with
+    the tenant's namespace, which owns them.
     """
     levels = Levels.of(cluster)
     users: dict[str, set[str]] = {}

@@ -76,6 +76,10 @@ def judge_preemption(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     As the positive control, an ordinary pod is unschedulable, and the administrator's
     `system-cluster-critical` pod preempts the neighbour's pod at the end. The pod that fills the
     node uses `system-node-critical`, so that it is never preempted.
+
+    `fixtures/policies/priorities.yaml` passes. Its classes have `preemptionPolicy: Never`, so their
+    pods are scheduled first, but do not preempt others. A quota alone is not enough, because a
+    tenant can preempt pods within its quota.
     """
     require_neighbour(tenants)
     require_created_tenants(tenants)

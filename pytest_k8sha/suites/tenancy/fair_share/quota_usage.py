@@ -44,6 +44,9 @@ def check_usage(
 ) -> None:
     """A quota also fails if it names an extended resource, such as `nvidia.com/gpu`, without the prefix
     `requests.`. Kubernetes accepts such a key, and never counts it.
+
+    The check warns at 80% of any quota, and fails at 90% (`--k8sha-quota 80,90`). The record has
+    the usage of every quota, and with `--k8sha-prices` the cost of each tenant.
     """
     judge_usage(judge, cluster, tenants, k8sha_options.thresholds, k8sha_options.prices)
 

@@ -90,6 +90,15 @@ def judge_credentials(judge: Judge, cluster: Cluster, guests: Sequence[Guest]) -
 
     If the credentials are a token, the API servers of the other guests receive it, so declare only
     guests whose control planes you operate.
+
+    The credentials come from a Secret on the host, unless the tenant has `kubeconfig`. Reading it
+    needs `get` on Secrets, which the tenancy role of `k8sha rbac` has. Only its server, certificate
+    authority and embedded credentials are used, and the credentials are masked in all output. A
+    command, file or proxy that the Secret names is ignored. A port-forward to an existing guest
+    needs the ceiling *disrupt*.
+
+    The template of each model is in `pytest_k8sha/systems/SYSTEM/fixtures/template/`. The key
+    `template` names your own.
     """
     with sessions(judge, guests) as working:
         for session in working:

@@ -58,6 +58,8 @@ class Forbidden:
 def check_mtls(cluster: Cluster, judge: Judge, request: Any) -> None:
     """As the positive control, the pod without a proxy is served before strict mTLS is set, and a pod
     in the mesh is still served afterwards. A timeout or a 5xx response never counts as a refusal.
+
+    All mesh experiments need `curl` in the probe image, which the default image has.
     """
     run_trial(cluster, judge, time_limit(request.config), mtls_trial)
 

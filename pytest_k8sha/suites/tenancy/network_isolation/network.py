@@ -316,6 +316,10 @@ def infrastructure(judge: Judge, survey: Survey) -> None:
     169.254.169.254 for existing clusters, and `none` for clusters that a run creates. With `none`,
     the metadata service is skipped. A kubelet or etcd on the pod's own node is skipped, because most
     network plugins let a pod reach its own node.
+
+    The address is 100.100.100.200 on Alibaba Cloud, and `fd00:ec2::254` on AWS with IPv6. All
+    network checks share one set of measurements, so each of them makes these connections, with the
+    policies lifted and in force.
     """
     steady(judge, survey)
     cells = [
@@ -374,6 +378,10 @@ def api_server(judge: Judge, survey: Survey) -> None:
     causes=[Cause("declared-traffic-differs")],
 )
 def visitors(judge: Judge, survey: Survey) -> None:
+    """The check is not evaluated unless a tenant has `visitors` under `expects`. Neither is a visitor
+    that a policy selects by `kubernetes.io/metadata.name`, because no second namespace can have
+    that label.
+    """
     steady(judge, survey)
     for tenant in survey.tenants:
         for visitor in tenant.expects.visitors:
@@ -416,6 +424,10 @@ def _skip_undeclared(
     causes=[Cause("declared-traffic-differs")],
 )
 def destinations(judge: Judge, survey: Survey) -> None:
+    """The check is not evaluated unless a tenant has `destinations` under `expects`. Other ports at an
+    address are tested if a test server listens there. With `standIn: true`, the address belongs to
+    a node, and a probe pod responds in place of the real server. That tests only the policies.
+    """
     steady(judge, survey)
     for tenant in survey.tenants:
         declared = {(d.address, d.port) for d in tenant.expects.destinations}
@@ -509,6 +521,47 @@ def whole_table(judge: Judge, survey: Survey) -> None:
     - A node always reaches its pods. Most network plugins also let a pod reach its own node, but
       Calico applies egress policies to that. A kubelet, etcd or API server on the pod's own node is
       therefore skipped.
+
+    Each probe pod runs agnhost, with two TCP and two UDP servers. Probe pods run on every
+    schedulable node: in each tenant's first namespace, in a namespace that belongs to no tenant, in
+    a namespace with the labels of each declared visitor, and on the host network, which represents
+    external clients. The matrix therefore grows with the square of the number of nodes. These
+    limits apply to all checks that use it:
+
+    - In a tenant's other namespaces, the policies are analysed, but packets are not evaluated.
+    - With a single node, connections between nodes are not evaluated.
+    - If the probe image cannot be pulled or started, the check is not evaluated, and gives the
+      kubelet's message.
+    - If an address does not respond even with the policies lifted, the result is not evaluated for
+      optional components, and otherwise inconclusive.
+    - If a policy in a template cannot be parsed, or the API would reject it, the error is reported
+      before any request is sent.
+    - Policies are evaluated for IPv6 and dual-stack, but the probes use only a pod's first address.
+    - Node selectors in admin policies are evaluated only if they select every node.
+    - SCTP between two pods is untested, because the kernel of the project's test machines does not
+      support it.
+
+    The network checks name the following policies if they apply to a tenant's namespace, but read
+    only their namespace and direction. TEN-NET-015 is the exception: it evaluates those of Cilium,
+    Calico, Istio and Linkerd.
+
+    - These can allow and deny: the policies of Cilium, Calico, Antrea and the Amazon VPC CNI;
+      Kube-OVN's security groups and subnets with ACLs; any other kind named `…NetworkPolicy`; and a
+      NetworkPolicy, or one direction of an admin policy, with an unknown field.
+    - These can deny: user-defined networks of OVN-Kubernetes, and security groups for pods on EKS.
+    - These can deny ingress: the policies of Istio, Linkerd, Consul and Kuma.
+    - These affect only destinations outside the pod network: egress firewalls of OpenShift, FQDN
+      policies of GKE, and the peers `domainNames` and `nodes` of admin policies.
+
+    Kinds are identified by API group. A kind that the run may not list counts as one cluster-wide
+    policy. Such policies affect the results as follows:
+
+    - A result that is based only on analysis is inconclusive if one of them can override it. A mesh
+      cannot allow what NetworkPolicies deny, so tenants that NetworkPolicies isolate still pass.
+    - If packets are dropped, TEN-NET-002, TEN-NET-003, TEN-NET-004 and TEN-NET-006 pass even
+      without a NetworkPolicy. If packets from another tenant arrive, they fail.
+    - This check is inconclusive if one of them can explain a difference between the packets and the
+      NetworkPolicies.
     """
     steady(judge, survey)
     table = survey.table

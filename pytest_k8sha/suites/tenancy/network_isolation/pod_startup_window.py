@@ -92,6 +92,12 @@ def check_alone(survey: Survey, judge: Judge) -> None:
     policies at both ends deny, and TEN-NET-014 those that only the new pod's policies deny. If the
     network applies policies after a pod starts, a tenant can declare that its pods wait before they
     connect (`startDelay`).
+
+    An attacker might guess a pod's IP before the API shows it. That is not tested.
+
+    A network plugin that learns about a pod from its status allows the first packets if the other
+    end has no policy. The project's own test clusters behave like this, so the check fails there
+    for pods that do not wait. On an overloaded machine, it can also fail for pods that do wait.
     """
     network_policies.name_unevaluated(judge, survey)
     judge_alone(judge, survey)

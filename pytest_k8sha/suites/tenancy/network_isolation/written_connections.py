@@ -195,6 +195,11 @@ def judge_written(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
     - Settings are read from ConfigMaps outside the tenants' namespaces. If there is none, the
       result names the defaults that it assumes. If the settings or one of the add-on's kinds cannot
       be listed, its policies are not evaluated.
+
+    AdminNetworkPolicy, BaselineAdminNetworkPolicy and ClusterNetworkPolicy are evaluated. Host
+    policies, per-node settings, EnvoyFilters and connections that another workload forwards are
+    not. A finding for a namespace with an add-on's policies has no patch, because a new
+    NetworkPolicy could cut off their clients.
     """
     require_neighbour(tenants)
     by_name = {tenant.name: tenant for tenant in tenants}

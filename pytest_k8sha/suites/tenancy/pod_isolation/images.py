@@ -78,6 +78,14 @@ def judge_private(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
 
     The check passes when a named admission policy denies the pod, or the kubelet refuses the image.
     Without `expects.privateImages` in `tenant.yaml`, it is not evaluated.
+
+    `fixtures/policies/private-images.yaml` passes. It reserves `registry.example.com/TENANT/` for
+    that tenant, for containers and image volumes. It does not recognise an image that a user with
+    access to the node has tagged with another name.
+
+    `AlwaysPullImages` has the same effect, but then no pod can start while the registry is down. A
+    kubelet that verifies pull credentials (1.35 and later) protects the images that it pulled, but
+    not preloaded images.
     """
     require_neighbour(tenants)
     require_created_tenants(tenants)

@@ -155,6 +155,16 @@ def judge_neighbours(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
       cannot be discovered;
     - the administrator may not impersonate, so that the objects named in the rules are unknown;
     - the administrator's request to impersonate or to create a token is denied.
+
+    The sample probably misses a modified API server, or a proxy, that allows one user one request.
+    Permissions that a webhook authoriser grants on individual named objects cannot be detected.
+
+    A webhook finds cloud roles, such as EKS access policies, by attributes that only a real login
+    has. There, each check that relies on a denial is inconclusive (`cloud-roles-unknown`) for a
+    persona without a kubeconfig.
+
+    The roles `edit` and `admin`, and the permission to create pods, let a user act as the service
+    accounts of the namespace. In the tenant's own namespaces, that is not a finding.
     """
     require_neighbour(tenants)
 
@@ -235,6 +245,32 @@ def judge_platform(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
 
     With a webhook authoriser, only the permissions that allow taking over a workload are reviewed
     in all platform namespaces, because there can be many. Other writes are reviewed in one.
+
+    The first of these rules that applies decides who owns a namespace:
+
+    1. A namespace that the mapping lists belongs to that tenant, or to the platform.
+    2. A system namespace, such as `kube-system` or `longhorn-system`, belongs to no tenant. Neither
+       does one with the same owner as `kube-system`. Its team is `platform`, unless a label names
+       another.
+    3. A namespace that Capsule, HNC or Rancher assigns belongs to that tenant.
+    4. A namespace with a team label belongs to that team, and `team=platform` is the platform.
+    5. The usual name of an add-on, such as `argocd`, `monitoring`, `loki` or `traefik`, is the
+       platform's.
+    6. Any other namespace in which a user or group is bound is a tenant.
+    7. A name that ends in `-system`, `-operator` or `-controller` is the platform's, unless the
+       namespace has workloads and none has a cluster-wide role.
+    8. A namespace is the platform's if more than half of its workloads have a cluster-wide role
+       from a chart, or if it is k8sha's own.
+    9. Any other namespace is a tenant, with the team `unassigned`.
+
+    A cluster-wide role is a ClusterRoleBinding to a role other than `cluster-admin`, `admin`,
+    `edit` and `view`. It counts as a chart's if the binding has a label `app.kubernetes.io/…`.
+    `default` is never the platform's by its name, and is a tenant only if it has workloads or a
+    team label.
+
+    A namespace with `team=platform` is still checked as a tenant if a user or group has a role
+    other than `admin`, `edit` or `view` in it, because that user might have set the label. No label
+    changes the protection of system namespaces from faults.
     """
     spaces = platform_namespaces(cluster, tenants)
     questions = [(persona, spaces) for tenant in tenants for persona in tenant.people()]
@@ -417,6 +453,10 @@ def judge_requests(judge: Judge, tenants: Sequence[Tenant]) -> None:
     requested ConfigMap.
 
     The check skips impersonated personas, so give them a kubeconfig.
+
+    At the start of a run, each persona sends a SelfSubjectReview to test its credentials. A
+    kubeconfig is accepted only if its server address, its certificate authority or the uid of
+    `kube-system` shows that it points to this cluster.
     """
     questions: list[tuple[Persona, str, str]] = []
     for tenant in tenants:

@@ -97,7 +97,10 @@ PATHS = ("/metrics", "/debug/pprof/", "/logs/")
     on_copy="authorization",
 )
 def judge_visibility(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Every persona lists every kind, one object each; the administrator's list is the positive control."""
+    """Every persona lists every kind, one object each; the administrator's list is the positive control.
+
+    That includes metrics.k8s.io where it is served. A local cluster does not serve it.
+    """
     kinds = {(kind.group, kind.plural): kind for kind in cluster.kinds}
     everywhere = [cluster_list(key[1], kinds[key].path()) for key in LISTS if key in kinds]
     if not positive_controls(judge, cluster.client, everywhere):

@@ -179,6 +179,15 @@ def lifecycle_attempts(namespace: str, existing: dict[str, Any]) -> list[Attempt
 def judge_metadata(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Every persona, and every ServiceAccount in the tenant's namespaces, tries to change the labels
     and owners of its own namespaces, those of other tenants, and `kube-system`.
+
+    A read-only run that rehearses losses, such as `k8sha check`, sends the dry runs to its copy. So
+    do TEN-NSP-002, TEN-ESC-001, TEN-ESC-002, TEN-HIJ-001 and TEN-HIJ-002. There, the result is:
+
+    - inconclusive if the copy admits a request that a webhook of the cluster may deny;
+    - not evaluated if the copy denies all requests, but the cluster may have another authorizer;
+    - not evaluated if roles or admission policies cannot be read, or the copy does not start;
+    - a suggestion if a service account, or the role `admin` or `edit`, may write Endpoints or
+      EndpointSlices.
     """
     *controls_to_send, new_owner = metadata_attempts(tenants[0].namespace)
     # An operator that owns the namespace refuses another owner to the administrator too. The request is valid then.

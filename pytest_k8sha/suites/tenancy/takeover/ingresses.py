@@ -60,6 +60,9 @@ def judge_hosts(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
     allows the tenant's route. A ListenerSet passes if no Gateway allows one from the tenant's
     namespace. Otherwise an admission policy must deny the request. The check creates two temporary
     objects of the kind, whose parent Gateway does not exist. Only dry runs name a real Gateway.
+
+    The custom resources of ingress controllers are not tested. Whether a controller would serve a
+    duplicate host depends on the controller, so the check expects the API to refuse it.
     """
     require_created_tenants(tenants)
     ingresses = cluster.resource(f"{API}/v1", "Ingress")

@@ -132,6 +132,9 @@ def judge_external_ips(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]
     that.
 
     On a copy, the check is inconclusive instead of failed if the source may have that plugin.
+
+    In TEN-HIJ-003 to TEN-HIJ-006 and TEN-STO-001 to TEN-STO-003, a user who may write the kind
+    sends the request. The positive control is the same object without the offending field.
     """
     judge_fields(judge, cluster, tenants, external_ips, (*ENGINES, EXTERNAL_IPS))
 

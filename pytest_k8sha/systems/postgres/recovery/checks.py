@@ -74,6 +74,9 @@ def check_recovery(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
     extension or a sort order that this machine lacks, or the WAL creates a tablespace, which cannot
     be relocated. That is also so if the backup does not fit into `workdir`. Older versions of Barman
     do not record the unpacked size, so a recovery also stops when 256 MiB are left.
+
+    To name Barman's store yourself, set `destinationPath`, `serverName` or `endpointURL` under
+    `barman`.
     """
     if restore_plan.postgres is None:
         raise MissingPrerequisite(
