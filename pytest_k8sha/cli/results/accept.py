@@ -98,9 +98,10 @@ def accept(
     """Accept problems or findings until a date, so that `k8sha run` and `k8sha lint` show them as accepted.
 
     PROBLEM is a cause or an id that `k8sha findings` lists. A cause gets one exception for each namespace, which also
-    covers objects that are created there later. An id gets one for its object. Neither covers a further permission or
-    port. FINDING is the id of a finding, or of a check that has one finding. Without an argument, the findings that are
-    not accepted are listed with their ids, and so are inconclusive subjects, which you can accept in the same way.
+    covers objects that are created there later. An id gets one for its object. Neither covers a further permission,
+    port or missing object. FINDING is the id of a finding, or of a check that has one finding. Without an argument, the
+    findings that are not accepted are listed with their ids, and so are inconclusive subjects, which you can accept in
+    the same way.
 
     For a problem of `k8sha chart`, each exception names one object, its field, and the versions of the chart.
 
@@ -170,7 +171,8 @@ def accept(
         return
 
     for rule in rules:
-        later = ", also for objects that are created later" if rule.namespace else ""
+        covers_later = rule.namespace and not rule.lists_missing_objects
+        later = ", also for objects that are created later" if covers_later else ""
         console.say(one_line(f"accepted until {rule.until}: {rule.label}{later}"))
 
     console.say(f"written to {path}")

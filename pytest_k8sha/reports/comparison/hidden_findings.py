@@ -134,6 +134,9 @@ def _accepts(rule: Rule, entry: OpenFinding, *, foreign: bool) -> bool:
         if part.covers(finding, foreign=foreign) or part.covers(without_verdict, foreign=foreign):
             return True
 
+    if rule.needs_entry_for(finding):
+        return False
+
     if rule.cluster not in {"", finding.cluster} or rule.namespace not in {
         "",
         "*",

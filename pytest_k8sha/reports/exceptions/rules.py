@@ -53,6 +53,8 @@ _REQUIRED = [
     ["check", "cluster", "subjects", "owner"],
 ]
 """The sets of keys of which an exception must have one."""
+_REFERENCE_CHECKS = {"AVL-STA-001", "AVL-STA-002"}
+_MISSING_OBJECT_CODES = ("missing-object:", "missing-key:")
 _T = TypeVar("_T")
 _Optional = Annotated[_T, Field(exclude_if=operator.not_)]
 """A field that is omitted from the output while it is empty."""
@@ -159,6 +161,15 @@ class Rule(FindingPattern):
             return ", ".join(filter(None, [label, self.code, f"chart {self.versions}"]))
         return label
 
+    @property
+    def lists_missing_objects(self) -> bool:
+        """Whether ``findings`` names missing objects or keys. The exceptions of earlier releases name none."""
+        return any(map(_names_missing_object, self.findings))
+
+    def needs_entry_for(self, offender: Offender) -> bool:
+        """Whether it covers a finding only by listing it: one that lists missing objects accepts no others."""
+        return _names_missing_object(offender) and self.lists_missing_objects
+
     def has_versions_of(self, offender: Offender) -> bool:
         """Whether it applies to the chart versions of a finding. Without ``versions``, it applies to all."""
         pattern = _pattern(stable(self.versions) or "*")
@@ -176,7 +187,7 @@ class Rule(FindingPattern):
 
     def implies(self, problem: Problem | Case, offender: Offender) -> bool:
         """Whether it covers a finding of a problem without listing it."""
-        if not self.names(problem, offender):
+        if not self.names(problem, offender) or self.needs_entry_for(offender):
             return False
         # The problem of a namespace or a cluster can gain a finding about a new object.
         return not self.objects or symptoms.is_about(offender, problem.object)
@@ -282,6 +293,10 @@ class Rule(FindingPattern):
         return self.cause == other.cause
 
 
+def _names_missing_object(finding: Offender | FindingPattern) -> bool:
+    return finding.check in _REFERENCE_CHECKS and finding.code.startswith(_MISSING_OBJECT_CODES)
+
+
 def _names(offender: Offender, *, foreign: bool) -> set[str]:
     """Returns the names to match. An exception without a code may use the full subject instead of the shorter name."""
     if offender.code:
@@ -369,7 +384,8 @@ def rule_for_problems(chosen: Sequence[Problem], **keys: Any) -> Rule:
     for problem in chosen:
         for offender in problem.findings:
             is_other_object = rule.objects and not symptoms.is_about(offender, problem.object)
-            if is_other_object or not symptoms.is_implied(offender, problem.cause):
+            is_implied = symptoms.is_implied(offender, problem.cause)
+            if is_other_object or not is_implied or _names_missing_object(offender):
                 cause = "" if offender.code else offender.cause
                 patterns[offender.id] = _pattern_of(offender, cause)
 

@@ -251,3 +251,36 @@ def test_an_entry_that_would_cover_too_much_is_refused(tmp_path, changes):
 def test_an_entry_with_a_misspelled_cause_is_reported_as_unused(name):
     outcome = apply(model_of(*single(WEB)), [Rule.model_validate(SHORT | {"problem": name})])
     assert (outcome.accepted, len(outcome.unused)) == ([], 1)
+
+
+def missing(*codes, check="AVL-STA-001"):
+    findings = [{"subject": WEB, "verdict": "failed", "seen": code, "code": code} for code in codes]
+    counts = {"failed": len(findings)}
+    return [result("failed", check, findings=findings, subjects=counts, unfinished="")]
+
+
+@pytest.mark.parametrize("chosen_by", ["id", "cause", "all"])
+@pytest.mark.parametrize(
+    ("check", "known", "later"),
+    [
+        ("AVL-STA-001", "missing-object:PriorityClass/gold", "missing-object:ConfigMap/gone"),
+        ("AVL-STA-002", "missing-key:Secret/db:user", "missing-key:Secret/db:password"),
+    ],
+)
+def test_accepting_a_missing_object_accepts_no_other(site, chosen_by, check, known, later):
+    site.night(missing(known, check=check))
+    (problem,) = site.hook.bodies[0]["data"]["problems"]
+    accept({"id": problem["id"], "cause": problem["cause"], "all": "--all"}[chosen_by])
+
+    assert not site.alarm(missing(known, check=check), "--fail-on=any")
+    assert site.alarm(missing(known, later, check=check), "--fail-on=any")
+
+    site.night(missing(later, check=check))
+    assert still_open() == [WEB]
+
+
+def test_an_exception_that_lists_no_missing_object_still_accepts_each():
+    model = model_of(*missing("missing-object:ConfigMap/gone"))
+    stored = Rule(problem="required-object-missing", object=WEB, reason="known", until=date.max)
+
+    assert apply(model, [stored]).problems == 1
