@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.rollouts import update_limits, uses_recreate
 from pytest_k8sha.core.kubernetes.selectors import text
-from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.rules.workloads.custom_kinds import revision_labels
 from pytest_k8sha.rules.workloads.fixes import spreading
 from pytest_k8sha.rules.workloads.pod_placement.confinement import confinement
@@ -23,6 +23,7 @@ from pytest_k8sha.rules.workloads.scheduler.topology import PLACES, Topology
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.workloads.model import Inventory, Workload
+    from pytest_k8sha.rules.workloads.scheduler.volumes import Tie
 
 COMPARED = 10
 """The number of other workloads that are examined for a selector that matches many."""
@@ -39,6 +40,13 @@ class Weakness(NamedTuple):
     observation: str
     remedy: str = ""
     field: str = CONSTRAINTS
+
+
+class _VolumeZone(NamedTuple):
+    """The zone to which volumes tie all replicas, and how many of its nodes accept them."""
+
+    tie: Tie
+    nodes: int
 
 
 def terms_over(topology: Topology, workload: Workload, key: str) -> list[Term]:
@@ -113,6 +121,12 @@ def spread_remedy(
     if cause:
         steps.append(cause.remedy)
 
+    zone = _volume_zone(topology, workload) if key == HOSTNAME and not cause else None
+    if zone and zone.nodes < 2:
+        steps.append(
+            f"first add a node in zone {zone.tie.domain}: {zone.tie}, where no second node accepts the pods"
+        )
+
     replicas = max(2, topology.inventory.wanted(workload))
     terms = terms_over(topology, workload, key)
     binding = [term for term in terms if term.binds(replicas)]
@@ -131,13 +145,30 @@ def spread_remedy(
                 f"label {first} and all other nodes with {key}, or the constraint excludes them"
             )
 
-        may_require = bool(cause) or not _could_block(topology, workload, key)
+        # The constraint also counts the empty nodes of other zones, so it allows one replica on each node.
+        lacks_spare_node = zone is not None and zone.nodes <= replicas
+        may_require = bool(cause) or not (lacks_spare_node or _could_block(topology, workload, key))
         steps.append(_constraint_step(workload, key, terms, may_require=may_require))
 
     # A restart does not move a pod away from its volume.
     if restart and not (cause and cause.code == "volume-affinity"):
         steps.append("restart the pods one at a time, so that the scheduler spreads them")
     return "; then ".join(steps)
+
+
+def _volume_zone(topology: Topology, workload: Workload) -> _VolumeZone | None:
+    """Returns the zone of the volumes, if they alone keep the pods from the nodes of other zones."""
+    cause = confinement(topology, workload, ZONE)
+    if cause is None or cause.code != "volume-affinity":
+        return None
+
+    tie, *_ = topology.ties(workload, ZONE).values()
+    zones = topology.inventory.domains_by_node(ZONE)
+    accepting = topology.matching(topology.specs(workload)[0])
+    in_zone = [node for node in accepting if zones.get(node) == tie.domain]
+    if len(in_zone) == len(accepting):
+        return None
+    return _VolumeZone(tie, len(in_zone))
 
 
 def _unlabeled_nodes(topology: Topology, workload: Workload, key: str) -> list[str]:

@@ -325,6 +325,34 @@ def test_all_volumes_in_one_zone() -> None:
         assert remedy.index("disk-0") < remedy.index("topologyKey")
 
 
+@pytest.mark.parametrize(
+    ("nodes_in_zone", "needs_node", "mode"),
+    [(1, True, "ScheduleAnyway"), (2, False, "ScheduleAnyway"), (3, False, "DoNotSchedule")],
+)
+def test_a_spread_over_nodes_is_required_only_if_the_zone_of_the_volume_has_a_spare_node(
+    nodes_in_zone: int, needs_node: bool, mode: str
+) -> None:
+    """Two replicas share a zonal volume, so the nodes of the other zones cannot take one."""
+    mounted = [{"name": "data", "persistentVolumeClaim": {"claimName": "files"}}]
+    web = workload(replicas=2, pod={"volumes": mounted})
+    running = pods(web, "node-0", "node-0")
+    for pod in running:
+        pod["spec"]["volumes"] = mounted
+
+    affinity = {"required": node_terms(requirement(ZONE, "zone-0"))}
+    volume = {"kind": "PersistentVolume", "metadata": {"name": "disk"}}
+    volume["spec"] = {"nodeAffinity": affinity}
+    claim = thing(
+        "PersistentVolumeClaim", "files", volumeName="disk", accessModes=["ReadWriteMany"]
+    )
+    subject = having(inventory(web, nodes=nodes(3 * nodes_in_zone), pods=running), volume, claim)
+
+    over_nodes, _ = bad(spread.spread_constraints(subject))
+
+    assert f"whenUnsatisfiable: {mode}" in over_nodes.remedy
+    assert ("PersistentVolume disk" in over_nodes.remedy) is needs_node
+
+
 def test_volumes_that_violate_the_constraint() -> None:
     """Two volumes in one zone and none in the third: a recreated pod may not return to its volume."""
     assert codes(spread.replaceable(database([0, 3, 1]))) == ["volumes-exceed-max-skew:zone"]
