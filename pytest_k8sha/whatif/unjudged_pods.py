@@ -9,10 +9,12 @@ from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
-from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.core.model import ObjectRef, Purpose
+from pytest_k8sha.rules.workloads.purposes import purpose_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
     from pytest_k8sha.whatif.replicas import Replica, Source
 
 _NOT_READY = (
@@ -33,6 +35,8 @@ def skipped(
         if sum(map(is_ready, source.inventory.pods_of(workload))) < workload.replicas:
             yield Finding.skipped(workload, _NOT_READY, code="not-ready")
 
+    yield from _confined_entry_points(source, nodes, namespaces)
+
     for replica in source.replicas:
         if namespaces and replica.namespace not in namespaces:
             continue
@@ -46,6 +50,50 @@ def skipped(
             yield Finding.skipped(replica.owner, reason, code=code)
         elif not replica.ready:
             yield Finding.skipped(replica.owner, _NOT_READY, code="not-ready")
+
+
+def _confined_entry_points(
+    source: Source, nodes: Collection[str], namespaces: Collection[str]
+) -> Iterator[Finding]:
+    """Names the DaemonSets that serve outside clients from only one node or zone."""
+    inventory = source.inventory
+    for workload in inventory.workloads:
+        if workload.scalable or (namespaces and workload.namespace not in namespaces):
+            continue
+        if purpose_of(inventory, workload) is not Purpose.ENTRY_POINT:
+            continue
+
+        serving = _serving_nodes(inventory, workload)
+        place = _only_place(source, serving)
+        if place and serving.issubset(nodes):
+            reason = (
+                f"it serves outside clients only {place}, and the pods of a DaemonSet do not move; "
+                "run it on nodes in two or more zones"
+            )
+            yield Finding.skipped(workload, reason, code="entry-point-not-spread")
+
+
+def _serving_nodes(inventory: Inventory, workload: Workload) -> set[str]:
+    """Returns the nodes with a ready pod of the workload, or of another one behind all of its Services."""
+    services = inventory.services_of(workload)
+    backends = [workload]
+    if services:  # such as one DaemonSet for each zone
+        neighbors = [w for w in inventory.workloads if w.namespace == workload.namespace]
+        backends += [w for w in neighbors if all(s in inventory.services_of(w) for s in services)]
+
+    pods = [pod for backend in backends for pod in inventory.pods_of(backend)]
+    return {pod["spec"].get("nodeName", "") for pod in pods if is_ready(pod)}
+
+
+def _only_place(source: Source, nodes: Collection[str]) -> str:
+    """Names the one node or zone of these nodes. Empty if they have several, or if the cluster has no other."""
+    if len(nodes) == 1 and len(source.nodes) > 1:
+        return f"on node {min(nodes)}"
+
+    zones = set(map(source.zone_of, nodes))
+    if len(zones) == 1 and "" not in zones and not source.only_zone:
+        return f"in zone {min(zones)}"
+    return ""
 
 
 def _interruption(source: Source, replica: Replica) -> tuple[str, str]:

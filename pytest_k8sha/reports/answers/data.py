@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports.answers.model import Basis, RunAnswer, ShortAnswer, not_known
 from pytest_k8sha.reports.answers.observations import RunObservations, undecided
 from pytest_k8sha.reports.labels import listed, plural
@@ -48,6 +49,8 @@ def candidates(observed: RunObservations) -> Iterator[RunAnswer]:
         if not problem.minor:
             yield observed.from_problem(ShortAnswer.NOT_KNOWN, problem)
 
+    yield from _inline_volumes(observed)
+
     if entries:
         yield _with_backups(entries, len(observed.data) - len(entries))
     else:
@@ -77,6 +80,18 @@ def _failures(observed: RunObservations, entries: Sequence[DataEntry]) -> Iterat
     for problem in observed.problems_of("AVL-"):
         if problem.loses_data:
             yield observed.from_problem(ShortAnswer.NO, problem)
+
+
+def _inline_volumes(observed: RunObservations) -> Iterator[RunAnswer]:
+    workloads = []
+    for result in observed.results_of(COVERAGE):
+        skipped = result.with_verdict(Verdict.NOT_EVALUATED)
+        workloads += [finding.subject for finding in skipped if finding.code == "inline-volume"]
+
+    if workloads:
+        names = listed(list(dict.fromkeys(workloads)), 2)
+        fact = f"the backups of {names} were not checked: the data is on volumes without a claim"
+        yield not_known(fact, Basis.CONFIGURATION)
 
 
 def _with_backups(entries: Sequence[DataEntry], left_out: int) -> RunAnswer:

@@ -48,6 +48,8 @@ _NOT_ON_A_COPY = (
 """A rehearsal assumes that what these check works, such as storage and registries."""
 _CLUSTER_WIDE_CODES = ("control-plane", "too-few-nodes")
 """The graver one is first."""
+_UNJUDGED_CODES = {"not-ready", "entry-point-not-spread"}
+"""A rehearsal skips these workloads, although they may not survive."""
 _CONTROL_PLANE = str(ObjectRef.for_name("control plane"))
 DEPENDS_ON = (_ZONES, _NODES, _LOAD, *_REAL_LOSSES, *_PLACEMENT, *_NOT_ON_A_COPY, "AVL-RUN-001")
 
@@ -92,7 +94,7 @@ def _workload_failures(observed: RunObservations) -> Iterator[RunAnswer]:
     for problem in observed.problems_of(*_PLACEMENT):
         # A single replica is replaced in minutes. That is too long for the DNS, an entry point or a database.
         is_critical = problem.cause == "single-replica" and bool(problem.purpose)
-        if is_critical or problem.consequence is Consequence.LOSS:
+        if is_critical or problem.cause == "dns-down" or problem.consequence is Consequence.LOSS:
             yield observed.from_problem(ShortAnswer.NO, problem)
 
 
@@ -103,7 +105,7 @@ def _doubts(observed: RunObservations) -> Iterator[RunAnswer]:
     for result in observed.results_of(_NODES, _ZONES):
         for skipped in result.with_verdict(Verdict.NOT_EVALUATED):
             is_node = skipped.object is not None and skipped.object.kind == "Node"
-            if is_node or skipped.code == "not-ready":
+            if is_node or skipped.code in _UNJUDGED_CODES:
                 yield not_known(f"{skipped.subject}: {skipped.seen}", Basis.REHEARSED)
 
     for suggestion in observed.failures_of(_NODES, _ZONES):

@@ -94,7 +94,9 @@ def _of_root_cause(root: RootCause, parts: Sequence[Problem]) -> Problem:
 
 def _with_one_dns_problem(problems: list[Problem]) -> list[Problem]:
     """Combines what the check of the cluster DNS says about its pods with the problem of their workload."""
-    of_service = [p for p in problems if p.checks == [_DNS_CHECK] and not p.parts]
+    # An outage must not be listed under the placement of the pods.
+    working = [p for p in problems if p.cause != "dns-down"]
+    of_service = [p for p in working if p.checks == [_DNS_CHECK] and not p.parts]
     of_workload = [p for p in problems if any(map(_is_dns_placement, p.parts or [p]))]
     if not of_service or len(of_workload) != 1:
         return problems

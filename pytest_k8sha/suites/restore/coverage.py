@@ -13,6 +13,7 @@ from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.disaster_recovery.backup.coverage import claims as cluster_claims
+from pytest_k8sha.disaster_recovery.backup.coverage import inline_volumes
 from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim, Content
 from pytest_k8sha.disaster_recovery.backup.coverage.hosts import Hosts
 from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
@@ -36,6 +37,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.backup.plan import RestorePlan
     from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Inventory
 
 _CODES = {
     State.NO_DATA: "no-volume-data",
@@ -248,6 +250,7 @@ def check_coverage(
     inventory = partial_inventory.read(cluster, namespaces, judge)
     claims = cluster_claims.read(objects, namespaces, inventory)
     claims += cluster_claims.databases_without_claims(objects, claims, namespaces, inventory)
+    judge.add(_inline_volumes(inventory, claims))
     if not claims:
         _require_no_system_claims(objects, namespaces)
         judge.measure("claims", 0, "claims")
@@ -285,6 +288,16 @@ def check_coverage(
 def _is_host_path_database(claim: Claim) -> bool:
     """Unlike data in an emptyDir, data in a hostPath volume is meant to last."""
     return not claim.is_real and claim.workload is not None and keeps_data_on_host(claim.workload)
+
+
+def _inline_volumes(inventory: Inventory, claims: Sequence[Claim]) -> Iterator[Finding]:
+    """Skips the workloads that keep data without a claim, except the databases that are judged without one."""
+    databases = {claim.workload.ref for claim in claims if claim.workload and not claim.is_real}
+    for workload in inventory.workloads:
+        volumes = inline_volumes.with_data(workload)
+        if volumes and workload.ref not in databases:
+            reason = f"it writes to {listed(volumes)}, and only the backups of claims are checked"
+            yield Finding.skipped(workload, reason, code="inline-volume")
 
 
 def _require_no_system_claims(objects: ClusterObjects, namespaces: Sequence[str]) -> None:

@@ -18,7 +18,7 @@ from pytest_k8sha.reports.answers.model import Basis, RunQuestion, ShortAnswer
 from pytest_k8sha.reports.answers.questions import FEWEST_CHECKS, is_nothing_broken, run_answers
 from pytest_k8sha.reports.exceptions import Rule, apply
 from pytest_k8sha.reports.ownership import teams
-from pytest_k8sha.reports.problems import problems
+from pytest_k8sha.reports.problems import Consequence, problems
 from pytest_k8sha.reports.terminal import Overview
 from tests.unit.reports.recovery import samples
 from tests.unit.reports.test_exceptions import TODAY
@@ -498,3 +498,38 @@ def test_the_entries_and_the_footer_add_up_to_the_heading(run_with, seed):
         further = re.findall(r"(\d+) more problem", screen)
 
         assert sum(int(count or 1) for count in entries + further) == int(total), screen
+
+
+def test_a_dns_without_a_ready_pod_is_broken_and_not_accepted_with_a_single_pod(run_with):
+    down = finding("too-few-ready-pods:0", subject="Service kube-system/kube-dns")
+    model = run_with(failure("AVL-DNS-001", down))
+    terms = {"object": "Cluster east", "reason": "small", "until": TODAY}
+    causes = ("single-dns-pod", "dns-not-redundant")
+
+    outcome = apply(model, [Rule(problem=cause, **terms) for cause in causes], today=TODAY)
+
+    assert not outcome.accepted
+    assert [(p.cause, p.consequence) for p in problems(model)] == [("dns-down", Consequence.BROKEN)]
+    assert answers_of(model)[SURVIVAL].short is NO
+
+
+def test_an_entry_point_that_cannot_leave_its_node_prevents_a_yes(run_with):
+    skipped = finding("entry-point-not-spread", verdict="not evaluated")
+    model = run_with(result("passed", "AVL-WIF-002", findings=[skipped]))
+
+    answer = answers_of(model)[SURVIVAL]
+
+    assert answer.short is NOT_KNOWN
+    assert "shop/web" in answer.fact
+
+
+@pytest.mark.parametrize("has_claims", [False, True])
+def test_data_on_a_volume_without_a_claim_is_not_known_to_come_back(run_with, has_claims):
+    coverage = samples.coverage(samples.database()) if has_claims else no_claims("east")
+    skipped = finding("inline-volume", "uploads", verdict="not evaluated")
+    coverage["findings"] = [*coverage.get("findings", ()), skipped]
+
+    answer = answers_of(run_with(coverage, without=["west"]))[DATA]
+
+    assert answer.short is NOT_KNOWN
+    assert "shop/uploads" in answer.fact

@@ -19,6 +19,7 @@ from tests.unit.rules.workloads.test_restarts import Setup, codes, node, running
 
 READY = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
 GROUPS = {
+    "DaemonSet": "apps",
     "Deployment": "apps",
     "Job": "batch",
     "NodePool": "karpenter.sh",
@@ -352,3 +353,29 @@ def test_each_cause_that_stops_pods_has_its_own_remedy():
     }
     assert remedies.keys() == {"missing-reference", "pod-rejected", "preempted"}
     assert len({*remedies.values()} - {""}) == len(remedies)
+
+
+def daemon_set(name, *nodes):
+    return owned(obj("DaemonSet", name, {"template": web()["spec"]["template"]}), *nodes)
+
+
+@pytest.mark.parametrize(
+    ("service_type", "backends", "is_named"),
+    [
+        ("NodePort", daemon_set("edge", "a"), True),
+        ("LoadBalancer", daemon_set("edge", "a", "a2"), True),
+        ("NodePort", daemon_set("edge", "a", "b"), False),
+        ("NodePort", [*daemon_set("edge", "a"), *daemon_set("edge-b", "b")], False),
+        ("ClusterIP", daemon_set("edge", "a"), False),
+    ],
+    ids=["one node", "one zone", "two zones", "one for each zone", "internal"],
+)
+def test_a_daemon_set_that_serves_outside_clients_from_one_place_is_named(
+    service_type, backends, is_named
+):
+    second_node = obj("Node", "a2", {}, READY, namespace="", labels={HOSTNAME: "a2", ZONE: "a"})
+    spec = {"type": service_type, "selector": {"app": "web"}, "ports": [{"port": 80}]}
+
+    skipped = named(second_node, obj("Service", "edge", spec), *backends, nodes=["a", "a2", "b"])
+
+    assert skipped == ({("DaemonSet shop/edge", "entry-point-not-spread")} if is_named else set())

@@ -83,8 +83,25 @@ def find(cluster: Cluster) -> NameServer:
 
     pods = cluster.resource("v1", "Pod").list(NAMESPACE, labels=LABEL)
     if not pods and (service := managed_control_plane.find(cluster)) and service.name == "GKE":
-        raise NotEvaluated("the cluster DNS has no pod: on GKE, Cloud DNS answers instead")
-    return NameServer(services[0], pods)
+        raise NotEvaluated(
+            "the cluster DNS has no pod: on GKE, that is intended with Cloud DNS, "
+            "and it is not known whether this cluster uses it"
+        )
+
+    server = NameServer(services[0], pods)
+    if not server.ready:
+        return _with_selected_pods(cluster, server)
+    return server
+
+
+def _with_selected_pods(cluster: Cluster, server: NameServer) -> NameServer:
+    """Returns the server with the pods that its Service selects, since a replacement for kube-dns may lack `LABEL`."""
+    selector = server.service["spec"].get("selector")
+    if not selector:
+        raise NotEvaluated(f"{server.subject} has no selector, so it is not known what answers")
+
+    labels = ",".join(f"{key}={value}" for key, value in selector.items())
+    return NameServer(server.service, cluster.resource("v1", "Pod").list(NAMESPACE, labels=labels))
 
 
 @check(
@@ -98,7 +115,17 @@ def find(cluster: Cluster) -> NameServer:
     ),
     controls=control_sets.REDUNDANCY,
     requires=["nodes>=2"],
-    causes=[Cause("dns-not-redundant"), Cause("single-dns-pod", code="too-few-ready-pods:1")],
+    causes=[
+        Cause("dns-not-redundant"),
+        Cause("single-dns-pod", code="too-few-ready-pods:1"),
+        Cause(
+            "dns-down",
+            "broken",
+            "The DNS of {object} is down: it has no ready pod",
+            code="too-few-ready-pods:0",
+            object="cluster",
+        ),
+    ],
     reads=permissions.WORKLOADS,
     on_copy="configuration",
     needs_cluster="pods and nodes",
@@ -113,6 +140,8 @@ def judge_places(cluster: Cluster, judge: Judge) -> None:
     ready = len(server.ready)
     pod_nodes = sorted({pod["spec"]["nodeName"] for pod in server.ready})
     placement = f"{ready} ready pods on {', '.join(pod_nodes) or 'no node'}"
+    if not ready:
+        placement += "; it is not known whether clusterDNS of the kubelets names another server"
 
     advice = DnsAdvice(cluster, server.service, server.ready)
     judge.that(

@@ -579,3 +579,29 @@ def test_a_database_with_its_data_on_the_host_needs_a_backup(volume, backups, is
 
     problems = {name for name, each in findings.items() if each.is_failed and not each.suggestion}
     assert ("db" in problems) is is_problem
+
+
+@pytest.mark.parametrize(
+    ("kind", "source", "is_read_only", "is_named"),
+    [
+        ("Deployment", {"nfs": {"server": "nas", "path": "/uploads"}}, False, True),
+        ("Deployment", {"nfs": {"server": "nas", "path": "/uploads"}}, True, False),
+        ("Deployment", {"hostPath": {"path": "/srv/files"}}, False, True),
+        ("Deployment", {"hostPath": {"path": "/var/run/docker.sock"}}, False, False),
+        ("Deployment", {"emptyDir": {}}, False, False),
+        ("DaemonSet", {"hostPath": {"path": "/var/lib/agent"}}, False, False),
+    ],
+)
+def test_a_workload_that_writes_to_a_volume_without_a_claim_is_named(
+    kind, source, is_read_only, is_named
+):
+    pod = pod_spec("nginx", [{"name": "files", **source}])
+    pod["containers"][0]["volumeMounts"][0]["readOnly"] = is_read_only
+    workload = make(f"apps/v1/{kind}", "web", spec={"template": {"spec": pod}})
+    judge = Judge()
+
+    with pytest.raises(NotEvaluated):
+        check_coverage(cluster_of([workload]), [], judge, RestorePlan())
+
+    named = [(finding.object.name, finding.code) for finding in judge.findings]
+    assert named == ([("web", "inline-volume")] if is_named else [])

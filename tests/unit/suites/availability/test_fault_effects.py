@@ -166,6 +166,23 @@ def test_cloud_dns_needs_no_pod(version: str, cloud: bool) -> None:
     assert cloud or judge.conclude()[0] is Verdict.FAILED
 
 
+def test_dns_pods_with_other_labels_are_found_through_the_service() -> None:
+    """A server that has replaced kube-dns behind its Service is no outage."""
+    replacement = pods(workload("coredns"), "node-0", "node-1")
+    by_labels = {cluster_dns.LABEL: [], "app=coredns": replacement}
+    listers = {
+        "Service": lambda *_, **__: [service("kube-dns", app="coredns")],
+        "Pod": lambda _, labels: by_labels[labels],
+    }
+    cluster: Any = SimpleNamespace(
+        capabilities=SimpleNamespace(version="v1.33.2"),
+        snapshot=SimpleNamespace(current=lambda *_: nodes()),
+        resource=lambda _, kind: SimpleNamespace(list=listers[kind]),
+    )
+
+    assert cluster_dns.find(cluster).pods == replacement
+
+
 def test_questions_end_before_the_name_server_is_whole_again(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
