@@ -102,9 +102,10 @@ def recovery_table(model: ReportModel) -> RecoveryTable:
 
 
 def _workloads_with_data_outside_claims(model: ReportModel) -> Iterator[tuple[str, str]]:
-    """Yields the cluster and the name of each workload whose data directory is certainly not on its claim."""
+    """Yields the cluster and the name of each workload whose data directory may not be on its claim."""
     for result in model.results:
-        if result.check != "AVL-CFG-001":
+        # The second check reports a claim that the VOLUME of the image hides.
+        if result.check not in {"AVL-CFG-001", "AVL-CFG-002"}:
             continue
 
         for finding in result.with_verdict(Verdict.FAILED):
@@ -118,7 +119,7 @@ def _with_unknown_backup(entry: DataEntry) -> DataEntry:
     if entry.state is not DataState.BACKED_UP:
         return entry
 
-    reason = "its data directory is not on its claim, so only a dump would have the data (see AVL-CFG-001)"
+    reason = "its data directory may not be on its claim, and then only a dump has the data"
     point = replace(entry.point, status=DataState.UNKNOWN.code, reason=reason)
     return replace(entry, point=point)
 

@@ -26,6 +26,8 @@ from pytest_k8sha.disaster_recovery.backup.coverage.recovery_points import (
 from pytest_k8sha.disaster_recovery.backup.coverage.survey import survey
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import OUTSIDE, Coverage, State, Survives
 from pytest_k8sha.rules.catalogue import Cause, check
+from pytest_k8sha.rules.lint.containers.pods import Scope
+from pytest_k8sha.rules.lint.containers.servers import data_outside_claim
 from pytest_k8sha.rules.permissions import WORKLOADS, of_group
 from pytest_k8sha.rules.workloads import partial_inventory, unread_kinds
 from pytest_k8sha.rules.workloads.inventory import is_judged
@@ -258,6 +260,7 @@ def check_coverage(
 
     rpos = rpos_of(cluster, claims, namespaces, restore_plan)
     answers = survey(objects, claims, rpos)
+    answers = {claim: _unless_data_elsewhere(answer) for claim, answer in answers.items()}
     judge.table(TABLE, [vars(row) for row in recovery_points(objects, claims, answers, rpos)])
 
     judged = {
@@ -313,6 +316,25 @@ def _require_no_system_claims(objects: ClusterObjects, namespaces: Sequence[str]
             "only system namespaces have claims",
             remedy=f"check them with --namespace {','.join(left_out)}",
         )
+
+
+def _unless_data_elsewhere(answer: Coverage) -> Coverage:
+    """Keeps the backup of a volume from passing if the server may keep its data outside that volume."""
+    workload = answer.claim.workload
+    # The answer for a CronJob names no tool. Its dump has the data wherever the server keeps it.
+    if answer.state is not State.COVERED or not answer.tool or workload is None:
+        return answer
+
+    scope = Scope(lambda _, kind: [workload.obj] if kind == workload.kind else [])
+    containers = [container for pod in scope.pods for container in pod.containers]
+    mistake = next(filter(None, map(data_outside_claim, containers)), None)
+    if mistake is None:
+        return answer
+
+    doubt = (
+        f"the data directory of the server may not be on the claim; if it is not, {mistake.remedy}"
+    )
+    return replace(answer, state=State.UNKNOWN, reason=answer.reason_with(doubt))
 
 
 def _unless_maybe_inside(objects: ClusterObjects, answer: Coverage) -> Coverage:
@@ -479,7 +501,7 @@ def _excuse(answer: Coverage) -> str:
         return answer.doubt
     if content is Content.DATABASE or answer.state is State.MISNAMED:
         return ""
-    if content is Content.REPLACEABLE:
+    if content is Content.REPLACEABLE and not answer.misses_its_target:
         return "That is common for caches, message brokers, search indexes and monitoring data"
     if content is Content.UNUSED:
         return "No workload or pod uses the data"

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
 from pytest_k8sha.core.finding import RootCause, ref_of
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.disaster_recovery.backup.coverage.objects import REDACTED, is_redacted
 from pytest_k8sha.disaster_recovery.backup.coverage.obstacles import missing_secret
@@ -82,10 +83,15 @@ def _answers(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Cover
     including = {name: [s for s in schedules if s.may_include(name)] for name in names}
     unscheduled = _unscheduled_backups(objects, names)
     omissions: dict[str, Coverage | None] = {}
+    copying_nothing = {
+        name: [s for s in including[name] if s.misses_all(name, own)]
+        for name, own in grouped((claim.namespace, claim) for claim in claims).items()
+    }
 
     for claim in claims:
         for schedule in including[claim.namespace]:
-            yield schedule.coverage(claim)
+            misses_its_target = schedule in copying_nothing[claim.namespace]
+            yield replace(schedule.coverage(claim), misses_its_target=misses_its_target)
 
         for backup, store in unscheduled[claim.namespace]:
             if may_hold(objects, backup, claim):
@@ -226,6 +232,16 @@ class _Schedule:
         """Whether only ``excludedNamespaces`` keeps a namespace out."""
         without_exclusions = {**self.template, "excludedNamespaces": []}
         return includes(without_exclusions, namespace) and not self.may_include(namespace)
+
+    def misses_all(self, namespace: str, claims: Sequence[Claim]) -> bool:
+        """Whether the Schedule names a namespace and is meant to copy volumes, but copies none of its claims."""
+        is_named = namespace in (self.template.get("includedNamespaces") or ())
+        has_snapshots_off = self.template.get("snapshotVolumes") is False
+        is_for_manifests = has_snapshots_off and not self.template.get("defaultVolumesToFsBackup")
+        if not is_named or is_for_manifests:
+            return False
+
+        return all(self.method(claim).state is State.NO_DATA for claim in claims)
 
     def coverage(self, claim: Claim) -> Coverage:
         """Returns what the Schedule does with a claim, provided that it includes its namespace."""

@@ -116,6 +116,8 @@ class Coverage:
     """Whether the tool has no schedule at all, for this claim or any other."""
     tool: str = ""
     """The name of the system that gave the answer. Only `survey` sets this."""
+    misses_its_target: bool = False
+    """Whether the schedule is set up for the volumes of the claim's namespace, and copies none of them."""
 
     @property
     def survives(self) -> Survives:

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from copy import copy
 from posixpath import basename, dirname
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.rules.lint.containers.pods import Container, File, Mount, is_within
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, severity_of
 from pytest_k8sha.rules.lint.for_systems import mistakes
 from pytest_k8sha.rules.lint.for_systems.system_rules import Server, image_of, server_of
 
@@ -125,6 +126,25 @@ def _is_mentioned(container: Container, file: File) -> bool:
         return True
     siblings = (other for other in container.pod.containers if other is not container)
     return any(mount.name == file.mount.name for other in siblings for mount in other.mounts)
+
+
+def data_outside_claim(container: Container) -> Finding | None:
+    """Returns the mistake of a server that has a claim for its data, and may keep the data elsewhere.
+
+    An image that only has the name of a well-known one, such as ``example/postgres``, is often a copy
+    of it or built on it. It then has the same ``VOLUME``, but may have any other data directory.
+    """
+    original = copy(container)
+    original.repository = basename(container.repository)
+    is_well_known = image_of(container) is not None
+
+    judged = container if is_well_known else original
+    server = server_of(judged)
+    for mistake in _data_off_volume(judged, server) if server else ():
+        is_hidden_by_image_volume = severity_of(mistake) == "warning"
+        if is_well_known or is_hidden_by_image_volume:
+            return mistake
+    return None
 
 
 def _data_off_volume(container: Container, server: Server) -> Iterator[Finding]:

@@ -113,7 +113,8 @@ def policy(app, direction, *rules):
     return make("networking.k8s.io/v1/NetworkPolicy", spec={**spec, direction.lower(): list(rules)})
 
 
-DB = server("db", "postgres:17", 5432)
+ON_CLAIM = [{"name": "PGDATA", "value": "/mnt/db/data"}]
+DB = server("db", "postgres:17", 5432, env=ON_CLAIM)
 MINIO = server("minio", "minio/minio", 9000)
 
 
@@ -374,7 +375,7 @@ def longhorn(url, *keys):
     api = "longhorn.io/v1beta2"
     target = {"backupTargetURL": url, "credentialSecret": "store"}
     return [
-        *server("db", "postgres:17", 5432, driver="driver.longhorn.io"),
+        *server("db", "postgres:17", 5432, env=ON_CLAIM, driver="driver.longhorn.io"),
         make(
             f"{api}/RecurringJob", spec={"task": "backup", "groups": ["default"], "cron": "@daily"}
         ),
