@@ -247,6 +247,12 @@ def _workload_problem(
     code = verdicts.code_of(effect)
     problem = _Problem(effect.workload, verdict, code, sentence, rank)
 
+    # It fails because all replicas stop at once, although an autoscaler may bring them back.
+    if effect.mitigation and outcome.scenario.action == "lose":
+        loss = f"the loss of {outcome.scenario.name}"
+        title = f"{{object}} {{recovers|recover}} from {loss} only if an autoscaler adds a node"
+        problem = problem._replace(title=title)
+
     # Members in several places probably replicate already, so what is wrong is where their volumes are.
     if code == "volume-topology" and effect.stateful and effect.after:
         remedy = _move_members(effect, outcome.scenario)

@@ -9,9 +9,11 @@ import pytest
 
 from pytest_k8sha.clusters.dependencies.edges import Edge
 from pytest_k8sha.clusters.dependencies.graph import DependencyMap
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import NodeAutoscalers
 from pytest_k8sha.rules.workloads.model import Inventory
 from pytest_k8sha.systems.karpenter import launches
+from pytest_k8sha.whatif import findings
 from pytest_k8sha.whatif.admission import Replacement, Webhook
 from pytest_k8sha.whatif.future_pods import prediction
 from pytest_k8sha.whatif.future_pods.prediction import Occasion
@@ -20,7 +22,7 @@ from pytest_k8sha.whatif.future_pods.verdicts import Verdicts
 from pytest_k8sha.whatif.outages import autoscalers, cluster_services
 from pytest_k8sha.whatif.outages.model import running
 from pytest_k8sha.whatif.outages.registries import Registries
-from pytest_k8sha.whatif.outcomes import Cause, ScenarioOutcome, WorkloadEffect
+from pytest_k8sha.whatif.outcomes import Cause, Scenario, ScenarioOutcome, WorkloadEffect
 from pytest_k8sha.whatif.replicas import Source
 from tests.unit.whatif.test_every_pod import READY, obj, owned, snapshot, web
 
@@ -219,3 +221,17 @@ def test_the_title_of_a_needless_pull_names_the_registry_and_the_workload():
     (finding,) = outage.findings
     assert "registry.example" in finding.title
     assert WEB in finding.title
+
+
+@pytest.mark.parametrize("mitigation", ["", "Karpenter may add nodes"])
+def test_the_title_of_a_loss_says_if_an_autoscaler_may_end_it(mitigation):
+    cause = Cause("node-affinity", "no other node matches")
+    effect = WorkloadEffect(WEB, 2, 0, 0, cause=cause, mitigation=mitigation)
+    outcome = ScenarioOutcome(Scenario("lose", "node a", ("a",)), effects={WEB: effect})
+    judge = Judge()
+
+    findings.report(judge, [outcome], [WEB], ())
+
+    (finding,) = judge.findings
+    assert (finding.is_failed, finding.code) == (True, "node-affinity")
+    assert ("autoscaler" in finding.title) == bool(mitigation)

@@ -12,6 +12,7 @@ from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import (
     CONSTRAINTS,
     self_selecting_keys,
+    terms_of,
 )
 from pytest_k8sha.rules.workloads.scheduler.topology import (
     NODE_KEYS,
@@ -182,7 +183,13 @@ def _by_nodes(topology: Topology, workload: Workload, key: str) -> Confinement |
         remedy = f"add a node that accepts the pods{where}"
 
     growth = topology.autoscalers.growth(specs[0], key, accepted, 1)
-    if growth.domains:
+    if growth.domains and _can_get_min_domains(topology, workload, key):
         remedy = f"set minDomains: 2 in {CONSTRAINTS} for {key}: {growth.reason}, but only for a pod that is Pending"
 
     return Confinement(code, reason, remedy, field, scalable=bool(growth.domains))
+
+
+def _can_get_min_domains(topology: Topology, workload: Workload, key: str) -> bool:
+    """Whether a constraint over ``key`` lacks minDomains, which the API server accepts only with DoNotSchedule."""
+    required = [term for term in terms_of(workload) if term.is_constraint and term.hard]
+    return any(topology.canonical_key(t.key) == key and t.min_domains == 1 for t in required)

@@ -30,7 +30,7 @@ COMPARED = 10
 _CONSTRAINTS_SINCE = 18
 """The minor version of Kubernetes that enables topology spread constraints by default."""
 _FIELDS_SINCE = 27
-"""The same for both ``nodeTaintsPolicy`` and ``matchLabelKeys``."""
+"""The same for ``nodeTaintsPolicy``, ``matchLabelKeys`` and ``minDomains``."""
 
 
 class Weakness(NamedTuple):
@@ -116,10 +116,15 @@ def spread_remedy(
     topology: Topology, workload: Workload, key: str, *, restart: bool = False
 ) -> str:
     """Returns the steps that remove what confines the workload, and then add a constraint unless it has one."""
-    steps = []
+    replicas = max(2, topology.inventory.wanted(workload))
+    terms = terms_over(topology, workload, key)
+    binding = [term for term in terms if term.binds(replicas)]
+    is_old_version = 0 < topology.minor_version < _FIELDS_SINCE
+
+    # With minDomains, the new constraint itself makes an autoscaler add the missing node.
     cause = confinement(topology, workload, key)
-    if cause:
-        steps.append(cause.remedy)
+    scales_up = bool(cause and cause.scalable) and not (binding or is_old_version)
+    steps = [cause.remedy] if cause and not scales_up else []
 
     zone = _volume_zone(topology, workload) if key == HOSTNAME and not cause else None
     if zone and zone.nodes < 2:
@@ -127,14 +132,11 @@ def spread_remedy(
             f"first add a node in zone {zone.tie.domain}: {zone.tie}, where no second node accepts the pods"
         )
 
-    replicas = max(2, topology.inventory.wanted(workload))
-    terms = terms_over(topology, workload, key)
-    binding = [term for term in terms if term.binds(replicas)]
     if binding:
         gap = counts_other_pods(topology, workload, binding[0])
         if gap:
             steps.append(gap.remedy)
-    elif 0 < topology.minor_version < _FIELDS_SINCE:
+    elif is_old_version:
         steps.append(_step_for_old_version(workload, key, topology.minor_version))
     else:
         # DoNotSchedule excludes the nodes that lack the label.
@@ -148,7 +150,10 @@ def spread_remedy(
         # The constraint also counts the empty nodes of other zones, so it allows one replica on each node.
         lacks_spare_node = zone is not None and zone.nodes <= replicas
         may_require = bool(cause) or not (lacks_spare_node or _could_block(topology, workload, key))
-        steps.append(_constraint_step(workload, key, terms, may_require=may_require))
+        step = _constraint_step(workload, key, terms, may_require=may_require)
+        if scales_up:
+            step += ", minDomains: 2 (the autoscaler adds a node only for a pod that is Pending)"
+        steps.append(step)
 
     # A restart does not move a pod away from its volume.
     if restart and not (cause and cause.code == "volume-affinity"):

@@ -474,6 +474,22 @@ def test_an_autoscaler_needs_a_pending_pod() -> None:
         )
 
 
+@pytest.mark.parametrize("existing", [[], [constraint(HOSTNAME)]], ids=["new", "existing"])
+def test_the_remedy_for_a_pool_of_one_node_is_one_constraint_with_min_domains(
+    existing: list[Object],
+) -> None:
+    three = nodes(zones=1)
+    three[0]["metadata"]["labels"] |= ARM["nodeSelector"]
+    web = workload(pod=ARM | {"topologySpreadConstraints": existing})
+
+    findings = spread.spread_constraints(having(inventory(web, nodes=three), node_pool()))
+
+    (remedy,) = [finding.remedy for finding in findings if finding.is_failed]
+    (step,) = remedy.split("; then ")
+    assert "minDomains: 2" in step
+    assert ("whenUnsatisfiable: DoNotSchedule" in step) == (not existing)
+
+
 @pytest.mark.parametrize(
     "group",
     [
