@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from pytest_k8sha.core.combined_fix import combine
-from pytest_k8sha.core.model import ObjectRef, Verdict
+from pytest_k8sha.core.model import PLATFORM, ObjectRef, Verdict
 from pytest_k8sha.core.runtime import garbage_collection
 from pytest_k8sha.core.text import one_line
 from pytest_k8sha.reports import legacy_findings, searches
@@ -228,7 +228,6 @@ def _problem(root: _Group, omitted: dict[int, int]) -> Problem:
             remedy = quoted.remedy
 
     namespaces = (member.finding.namespace for member in root.members)
-    teams = (finding.team for finding in findings if finding.team)
     fixes = (member.finding.fix for member in root.members if member.finding.fix)
     general_remedy = cause.remedy or result.remedy or lead.remedy
     kind = searches.kind_of(lead)
@@ -241,7 +240,7 @@ def _problem(root: _Group, omitted: dict[int, int]) -> Problem:
         cluster=lead.cluster,
         object=str(root.ref),
         namespace=namespace_of_ref(root.ref) or _shared(namespaces),
-        team=next(teams, ""),
+        team=_team(root, findings),
         remedy=remedy or general_remedy,
         fix=combine(fixes),
         findings=findings,
@@ -254,6 +253,16 @@ def _problem(root: _Group, omitted: dict[int, int]) -> Problem:
         replay=lead.replay,
         template=template,
     )
+
+
+def _team(root: _Group, findings: tuple[Offender, ...]) -> str:
+    """Returns the team of a problem. A cluster-scoped object that concerns several teams belongs to none of them."""
+    is_cluster_scoped = root.ref.kind not in {"", "Tenant"} and not namespace_of_ref(root.ref)
+    concerned = {member.finding.team for member in root.members} - {"", PLATFORM}
+    if is_cluster_scoped and len(concerned) > 1:
+        return PLATFORM
+
+    return next((finding.team for finding in findings if finding.team), "")
 
 
 def _gravest_first(cause: Cause, member: ClassifiedFinding) -> tuple[bool, ...]:

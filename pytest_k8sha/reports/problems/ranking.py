@@ -132,10 +132,18 @@ def _entry(name: str, group: Sequence[Problem]) -> TodoItem:
     text = shared_title(named)
     event = cause.stops.get(first.variant) if cause else None
     if first.purpose and event and not (first.is_root_cause or first.template):
-        text += f": {_OUTAGES[first.purpose]} {event}"
+        text += f"{_start_of_outage(named, first.purpose)} {_OUTAGES[first.purpose]} {event}"
     if not first.minor:
         text += _dependents_clause(named)
     return TodoItem(first.cause, text, shared_remedy(named), tuple(group), name)
+
+
+def _start_of_outage(group: Sequence[Problem], purpose: Purpose) -> str:
+    """Returns what leads from a title to its outage. It names the objects with the purpose, unless all have it."""
+    objects = {p.object: p.ref or p.object for p in group if p.purpose is purpose}
+    if not objects or all(problem.object in objects for problem in group):
+        return ":"
+    return title("; for {object},", list(objects.values()))
 
 
 def _named_in_title(problem: Problem) -> Sequence[Problem]:

@@ -291,3 +291,30 @@ def test_the_manifests_that_a_run_applied_are_no_add_on():
     assert [problem.add_on for problem in problems(model)] == ["monitoring"]
     model.clusters[0].facts["applied_namespaces"] = ["monitoring"]
     assert [(problem.add_on, problem.minor) for problem in problems(model)] == [("", False)]
+
+
+@pytest.mark.parametrize(("purpose", "mentions"), [(None, 2), ("entry-point", 1)])
+def test_an_outage_is_stated_only_of_the_workloads_that_cause_it(purpose, mentions):
+    """The title names the entry point again if the other workload is none."""
+    findings = [
+        of(INGRESS, "replicas-colocated:node", "entry-point"),
+        of("Deployment shop/web", "replicas-colocated:node", purpose),
+    ]
+
+    (entry,) = todo_list(problems(model_of(failed("AVL-PLC-001", *findings))))
+
+    assert entry.title.count("ingress/nginx") == mentions
+    assert entry.title.count("shop/web") == 1
+
+
+@pytest.mark.parametrize(("teams", "owner"), [(["a", "b"], "platform"), (["a", "a"], "a")])
+def test_a_cluster_role_binding_for_several_teams_belongs_to_the_platform(teams, owner):
+    binding = {"kind": "ClusterRoleBinding", "name": "readers"}
+    findings = [
+        finding(f"user {number}", "excess-permissions", object=binding, team=team)
+        for number, team in enumerate(teams)
+    ]
+
+    (problem,) = problems(model_of(failed("TEN-ACC-001", *findings)))
+
+    assert problem.team == owner
