@@ -33,7 +33,7 @@ _FACTS = {
     DataState.OVERDUE: "there is no recent backup of {}",
     DataState.EXCEEDS_RPO: "the last backup of {} is older than the RPO",
 }
-DEPENDS_ON = ("RST-", "AVL-CFG-001", "AVL-DBS-004", "AVL-VOL-002")
+DEPENDS_ON = ("RST-", "AVL-CFG-001", "AVL-CFG-002", "AVL-DBS-004", "AVL-VOL-002")
 
 
 def candidates(observed: RunObservations) -> Iterator[RunAnswer]:
@@ -47,7 +47,7 @@ def candidates(observed: RunObservations) -> Iterator[RunAnswer]:
 
     for problem in observed.problems_of("RST-", "AVL-DBS-004"):
         if not problem.minor:
-            yield observed.from_problem(ShortAnswer.NOT_KNOWN, problem)
+            yield observed.doubt_from(problem, "whether that prevents a restore")
 
     yield from _inline_volumes(observed)
 

@@ -60,7 +60,7 @@ def candidates(observed: RunObservations) -> Iterator[RunAnswer]:
 
         # Such as an invalid policy, whose effect is unknown.
         for problem in observed.problems_of(*checks):
-            yield observed.from_problem(ShortAnswer.NOT_KNOWN, problem)
+            yield observed.doubt_from(problem, "whether that lets a tenant in")
 
     yield from _untried(observed)
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.model import Impact, Purpose, Verdict
@@ -62,6 +62,11 @@ class RunObservations:
     def from_problem(self, short: ShortAnswer, problem: Problem) -> RunAnswer:
         basis = self._basis(problem.findings[0])
         return RunAnswer(short, problem.title, basis, is_accepted=problem.accepted)
+
+    def doubt_from(self, problem: Problem, unknown: str) -> RunAnswer:
+        """Returns "not known" because of a problem. ``unknown`` says what it leaves open: ``whether …``."""
+        answer = self.from_problem(ShortAnswer.NOT_KNOWN, problem)
+        return replace(answer, fact=f"{answer.fact}; it is not known {unknown}")
 
     def unless_evaluated(self, topic: str, *checks: str) -> Iterator[RunAnswer]:
         """Yields "not known" if none of the checks was evaluated. ``topic`` says what is then missing."""

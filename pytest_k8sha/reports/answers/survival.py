@@ -113,10 +113,10 @@ def _doubts(observed: RunObservations) -> Iterator[RunAnswer]:
 
     for problem in observed.problems_of(*_NOT_ON_A_COPY):
         if not problem.minor:
-            yield observed.from_problem(ShortAnswer.NOT_KNOWN, problem)
+            yield observed.doubt_from(problem, "whether a lost node or zone then causes an outage")
 
     for problem in observed.broken_databases():
-        yield observed.from_problem(ShortAnswer.NOT_KNOWN, problem)
+        yield observed.doubt_from(problem, "whether the database survives a further loss")
 
     # On a copy, every volume attaches, whatever the state of its storage.
     yield from undecided(observed.results_of("AVL-STO-"))

@@ -54,7 +54,7 @@ def candidates(observed: RunObservations, model: ReportModel) -> Iterator[RunAns
             yield RunAnswer(ShortAnswer.YES, fact, basis_of(result))
 
     for problem in observed.broken_databases():
-        yield observed.from_problem(ShortAnswer.NOT_KNOWN, problem)
+        yield observed.doubt_from(problem, "whether a replica could take over")
 
     standbys = standby_answers(model)
     if standbys:
@@ -82,7 +82,7 @@ def _rehearsed(observed: RunObservations, standbys: list[StandbyView]) -> Iterat
     # A copy shows nothing about DNS, meshes and load balancers.
     for problem in observed.problems_of("FLT-"):
         if not problem.minor:
-            yield observed.from_problem(ShortAnswer.NOT_KNOWN, problem)
+            yield observed.doubt_from(problem, "whether that prevents a failover")
 
     passed = sum(standby.counts[Verdict.PASSED] for standby in standbys)
     workloads = plural(passed, "workload is", "workloads are")

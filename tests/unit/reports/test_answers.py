@@ -390,9 +390,12 @@ def test_data_needs_a_backup_elsewhere_and_a_real_restore(run_with, changed, exp
         (finding("entrypoint-bypassed"), YES),
     ],
 )
-def test_the_backup_of_a_claim_beside_the_data_directory_gives_no_yes(run_with, mistake, expected):
+@pytest.mark.parametrize("check", ["AVL-CFG-001", "AVL-CFG-002"])
+def test_the_backup_of_a_claim_beside_the_data_directory_gives_no_yes(
+    run_with, check, mistake, expected
+):
     database = samples.coverage(samples.database(workload="Deployment shop/web"))
-    model = run_with(database, failure("AVL-CFG-001", mistake))
+    model = run_with(database, failure(check, mistake | {"suggestion": check == "AVL-CFG-002"}))
 
     assert answers_of(model)[DATA].short is expected
 
@@ -533,3 +536,14 @@ def test_data_on_a_volume_without_a_claim_is_not_known_to_come_back(run_with, ha
 
     assert answer.short is NOT_KNOWN
     assert "shop/uploads" in answer.fact
+
+
+def test_an_answer_that_names_a_problem_says_what_is_not_known(run_with):
+    model = run_with(failure("AVL-API-003", finding("too-few-api-servers")))
+    (problem,) = problems(model)
+
+    answer = answers_of(model)[SURVIVAL]
+
+    assert answer.short is NOT_KNOWN
+    _, _, after_title = answer.fact.partition(problem.title)
+    assert "whether" in after_title
