@@ -389,12 +389,13 @@ def _date(text: str | None) -> date:
     """Parses ``--until``. Raises `UsageError` for an invalid date or one in the past."""
     from pytest_k8sha.core import clock
 
+    today = clock.wall().date()
     try:
         day = date.fromisoformat(_required("--until", text))
     except ValueError as error:
-        raise UsageError("--until takes a date", value=text, allowed=["2027-12-31"]) from error
+        remedy = f"name {today} or a later day, as YYYY-MM-DD"
+        raise UsageError("--until takes a date", value=text, remedy=remedy) from error
 
-    today = clock.wall().date()
     if day < today:
         raise UsageError(
             "--until is in the past", value=text, remedy=f"name {today} or a later day"

@@ -268,7 +268,7 @@ class RestorePlan(PlanModel):
     """
 
     bia: Path | None = Field(
-        default=None, description="the BIA file, with the objectives of the services (R7, R8)"
+        default=None, description="the BIA file, with the objectives of the services"
     )
     records: list[Path] = Field(
         default_factory=list, description="records of earlier runs, for their measurements"
@@ -280,18 +280,18 @@ class RestorePlan(PlanModel):
     objectives: Objectives = Field(
         default_factory=Objectives, description="the objectives of every restore"
     )
-    etcd: EtcdPlan = Field(default_factory=EtcdPlan, description="snapshots of etcd (R1)")
+    etcd: EtcdPlan = Field(default_factory=EtcdPlan, description="snapshots of etcd")
     manifests: ManifestsPlan = Field(
-        default_factory=ManifestsPlan, description="backups of manifests (R5)"
+        default_factory=ManifestsPlan, description="backups of manifests"
     )
     object_stores: list[ObjectStorePlan] = Field(
-        default_factory=list, alias="objectStores", description="where backups are kept (R6)"
+        default_factory=list, alias="objectStores", description="where backups are kept"
     )
     applications: list[ApplicationPlan] = Field(
-        default_factory=list, description="applications that back themselves up (R4)"
+        default_factory=list, description="applications that back themselves up"
     )
     volumes: list[VolumePlan] = Field(
-        default_factory=list, description="claims that are backed up as volumes (R3)"
+        default_factory=list, description="claims that are backed up as volumes"
     )
     databases: list[NamedDatabase] = Field(
         default_factory=list,

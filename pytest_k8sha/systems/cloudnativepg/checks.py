@@ -7,6 +7,7 @@ as well.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
@@ -248,9 +249,13 @@ def _scheduling_failures(
             else "it has no base backup to replay WAL on"
         )
         remedy = "create a ScheduledBackup for it, with immediate: true"
-        yield _failed(
-            database, "no-scheduled-backup", f"it has no ScheduledBackup, and {state}", remedy
-        )
+        message = f"it has no ScheduledBackup, and {state}"
+        missing = "no recent base backup" if last else "no base backup"
+        title = f"{{object}} {{has|have}} {missing} and no ScheduledBackup"
+        finding = _failed(database, "no-scheduled-backup", message, remedy)
+
+        # If archiving fails too, the title of the cause says so.
+        yield finding if any(_archiving_failures(database)) else replace(finding, title=title)
 
     # A backup by one method must not hide that the schedule of another is overdue.
     several_methods = len({method_of(schedule) for schedule in active}) > 1

@@ -100,4 +100,4 @@ class VeleroPlan(PlanModel):
         return self
 
 
-RESTORE_PLAN_SECTIONS = [RestorePlanSection("velero", VeleroPlan, "Velero backups (R2)")]
+RESTORE_PLAN_SECTIONS = [RestorePlanSection("velero", VeleroPlan, "Velero backups")]

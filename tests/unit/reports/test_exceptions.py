@@ -260,6 +260,7 @@ def test_the_command_lists_accepts_and_reports(
         ([id_, "--reason", "x"], "an exception needs --until"),
         ([id_, "--reason", "x", "--until", "2020-01-01"], "--until is in the past"),
         ([id_, "--reason", "x", "--until", "tomorrow"], "--until takes a date"),
+        ([id_, "--reason", "x", "--until", "tomorrow"], "YYYY-MM-DD"),
     ):
         refused = invoke("accept", *wrong)
         assert (refused.exit_code, message in refused.output) == (2, True), refused.output

@@ -205,7 +205,9 @@ def judged(hooks: Iterable[Hook]) -> Iterator[Finding]:
 
 def _judge_replicas(hook: Hook) -> Finding:
     nodes = {pod["spec"].get("nodeName", "") for pod in hook.ready}
-    text = f"failurePolicy Fail, and it is served by {len(hook.ready)} ready pods on {len(nodes)} nodes"
+    pods = "1 ready pod" if len(hook.ready) == 1 else f"{len(hook.ready)} ready pods"
+    places = "1 node" if len(nodes) == 1 else f"{len(nodes)} nodes"
+    text = f"failurePolicy Fail, and it is served by {pods} on {places}"
     rule = "a webhook that fails closed has two ready pods or more, on two nodes"
     remedy = "run two replicas on two nodes, or set failurePolicy: Ignore where that is safe"
     code = "single-node" if nodes else "no-ready-endpoints"

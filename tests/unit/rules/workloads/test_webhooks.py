@@ -104,3 +104,8 @@ def test_webhooks_of_a_provider_are_its_own_matter() -> None:
     assert [found.place for found in read(cluster, ["gmp-system"])] == [
         "Service gmp-system/gmp-operator"
     ]
+
+
+def test_one_pod_is_counted_in_the_singular() -> None:
+    replicas, _ = judged([hook("node-0")])
+    assert replicas.seen.endswith("1 ready pod on 1 node")

@@ -204,3 +204,11 @@ def test_a_velero_backup_without_volume_info_is_inconclusive(tmp_path: Path) -> 
         judge = Judge()
         volumes.judge_volume_data(judge, replace(stored(claim), has_volume_info=has_file), wanted())
         assert judge.conclude()[0] is verdict
+
+
+def test_a_missing_base_backup_does_not_blame_wal_archiving() -> None:
+    (healthy,) = cnpg_backups.results(database(), [], [])
+    failing = cnpg_backups.results(database({"type": ARCHIVING, "status": "False"}), [], [])
+
+    assert "base backup" in healthy.title
+    assert [finding.title for finding in failing] == ["", ""]
