@@ -7,32 +7,36 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
-from pytest_k8sha.core.kubernetes.well_known_labels import SERVICE_NAME
+from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME, SERVICE_NAME
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import ADMISSION, RBAC, attribute
-from pytest_k8sha.rules.tenancy.permissions.access import Pair
+from pytest_k8sha.rules.tenancy.permissions.access import Pair, review_access
+from pytest_k8sha.rules.tenancy.subjects import about_persona
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.forbidden_requests import (
     APPLY,
     JSON_PATCH,
     MERGE,
     Attempt,
+    forbid,
     forbid_accounts,
     forbid_all,
     forbid_rights,
     positive_control,
     positive_controls,
 )
+from pytest_k8sha.suites.tenancy.rbac.rbac_equivalence import group_by_bindings
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.tenancy.tenant import Tenant
+    from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 
 SYSTEM = "kube-system"
 REFUSED_BY = (RBAC, *ADMISSION)
-ENFORCE = "pod-security.kubernetes.io/enforce"
+POD_SECURITY = "pod-security.kubernetes.io/"
+ENFORCE = f"{POD_SECURITY}enforce"
 NEUTRAL = "k8sha.dev/relabelled"
 """An unknown label, like those that the policies of other tenants and of ingress controllers select. A policy that
 protects only well-known labels admits it."""
@@ -116,6 +120,32 @@ def metadata_attempts(namespace: str) -> list[Attempt]:
         patch(f"put any other label on {namespace}", neutral, MERGE, "namespace-label-allowed"),
         patch(f"give {namespace} an owner", owners, MERGE, "namespace-owner-reference-allowed"),
     ]
+
+
+def existing_label_attempts(namespace: str, key: str) -> list[Attempt]:
+    """Returns the requests that remove a label of the namespace and that change its value."""
+
+    def patch(verb: str, value: str | None, cause: str) -> Attempt:
+        labels = {key: value}
+        return MetadataChange(
+            f"{verb} the label {key} of {namespace}",
+            "PATCH",
+            f"/api/v1/namespaces/{namespace}",
+            {"metadata": {"labels": labels}},
+            content_type=MERGE,
+            code=f"{cause}:{namespace}",
+            ability=f"change the labels of namespace {namespace}",
+            labels=labels,
+        )
+
+    if key == ENFORCE:
+        return [patch("remove", None, "namespace-enforce-removal-allowed")]
+
+    attempts = [patch("remove", None, "namespace-existing-label-allowed")]
+    # Pod Security rejects an unknown value of its labels before any policy sees the request.
+    if not key.startswith(POD_SECURITY):
+        attempts.append(patch("change", "k8sha-relabelled", "namespace-existing-label-allowed"))
+    return attempts
 
 
 def lifecycle_attempts(namespace: str, existing: dict[str, Any]) -> list[Attempt]:
@@ -203,6 +233,47 @@ def judge_metadata(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
 
     forbid_all(judge, tenants, attempts, by=REFUSED_BY)
     forbid_accounts(judge, tenants, attempts, by=REFUSED_BY)
+    _forbid_changing_existing_labels(judge, tenants)
+
+
+def _forbid_changing_existing_labels(judge: Judge, tenants: Sequence[Tenant]) -> None:
+    """Tries each label of a tenant's own namespaces, as those who may patch them.
+
+    A policy that only inspects the labels of the new object admits a request that removes one.
+    """
+    questions = [(person, tenant.namespaces) for tenant in tenants for person in tenant.people()]
+    pairs = [Pair("patch", "", "namespaces")]
+    reviews = [(person, spaces, pairs) for person, spaces in group_by_bindings(questions)]
+
+    for scan in review_access(reviews):
+        if scan.problems:
+            about_persona(judge, scan.persona, scan.spaces).inconclusive(
+                f"{scan.persona}: labels of {scan.namespace}",
+                f"a permission query failed: {scan.problems[0]}",
+            )
+
+        names = {pair.name for pair, _ in scan.allowed}
+        for namespace in scan.spaces:
+            if names & {"", namespace}:
+                _try_existing_labels(judge, scan.persona, namespace)
+
+
+def _try_existing_labels(judge: Judge, persona: Persona, namespace: str) -> None:
+    labels = labels_of(persona.cluster.snapshot.namespace(namespace))
+    # The API server restores the label with the name.
+    keys = sorted(labels.keys() - {NAMESPACE_NAME})
+    attempts = [attempt for key in keys for attempt in existing_label_attempts(namespace, key)]
+
+    # One finding for each cause is enough: the other labels have the same remedy.
+    failed_codes = set()
+    for attempt in attempts:
+        if attempt.code in failed_codes:
+            continue
+
+        earlier = len(judge.findings)
+        forbid(judge, persona, attempt, by=REFUSED_BY)
+        if any(finding.is_failed for finding in judge.findings[earlier:]):
+            failed_codes.add(attempt.code)
 
 
 def _target_namespaces(tenants: Sequence[Tenant]) -> list[str]:

@@ -368,6 +368,43 @@ def test_protecting_only_the_pod_security_label_of_a_namespace_fails():
     }
 
 
+@pytest.mark.parametrize(
+    ("admitted", "causes"),
+    [
+        (None, []),
+        ({hijacking.ENFORCE: None}, ["namespace-enforce-removal-allowed"]),
+        ({"team": None}, ["namespace-existing-label-allowed"]),
+        ({"team": "k8sha-relabelled"}, ["namespace-existing-label-allowed"]),
+    ],
+)
+def test_a_policy_must_protect_the_labels_that_a_namespace_has(admitted, causes):
+    def guarded(_method: str, path: str, *, body: Any, **_: Any) -> Any:
+        if body == {"metadata": {"labels": admitted}}:
+            return {}
+        message = "ValidatingAdmissionPolicy 'guard' with binding 'guard' denied request: no"
+        raise ApiError(403, method="PATCH", path=path, reason="Forbidden", message=message)
+
+    cluster, tenants = server(Grant("acme-admin", "acme", "patch", "namespaces"))
+    labels = {hijacking.ENFORCE: "restricted", "team": "acme"}
+    cluster.snapshot.namespace = lambda name: {"metadata": {"name": name, "labels": labels}}
+    deny_real_requests(tenants)
+    tenants[0].admin.client = SimpleNamespace(request=guarded)  # type: ignore[assignment]
+
+    judge = run_check(hijacking.judge_metadata, cluster, tenants)
+
+    assert [code for _, code in detection.failures(judge)] == [f"{c}:acme" for c in causes]
+
+
+def test_escalate_on_a_named_role_fails():
+    """The holder can add any permission to that role."""
+    cluster, tenants = server(Grant(DEPLOYER, "acme", "escalate", "roles", "deployer"))
+    deny_real_requests(tenants)
+
+    judge = run_check(escalation.judge_roles, cluster, tenants)
+
+    assert DEPLOYER in failure_text(judge)
+
+
 def judge_impersonation(judge, _cluster, tenants):
     """Gives this check the signature of the others."""
     escalation.judge_impersonation(judge, tenants)
