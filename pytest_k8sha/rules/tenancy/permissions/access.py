@@ -26,6 +26,7 @@ from pytest_k8sha.rules.tenancy.permissions.access_types import Rule as Rule
 from pytest_k8sha.rules.tenancy.permissions.access_types import Scan as Scan
 from pytest_k8sha.rules.tenancy.permissions.authorizers import ALLOWS_MORE, REVIEWS, Authorizers
 from pytest_k8sha.rules.tenancy.permissions.rbac_rules import RbacRules
+from pytest_k8sha.rules.tenancy.permissions.rule_comparison import allows
 
 if TYPE_CHECKING:
     from concurrent.futures import Executor
@@ -209,16 +210,12 @@ def trace_bindings(scans: Sequence[Scan]) -> None:
         for reason, listed in by_reason.items():
             rules = [Rule.of(rule) for rule in listed]
             for pair, _ in scan.allowed:
-                if any(_grants(rule, pair) for rule in rules):
+                if allows(rules, pair):
                     scan.bindings.setdefault(pair, []).append(reason)
 
         scan.allowed = [
             (pair, scan.bindings.get(pair, [reason])[0]) for pair, reason in scan.allowed
         ]
-
-
-def _grants(rule: Rule, pair: Pair) -> bool:
-    return rule.matches(pair) and (not rule.names or pair.name in rule.names)
 
 
 def rules_of(scan: Scan) -> tuple[list[Rule], bool] | None:

@@ -24,6 +24,7 @@ from pytest_k8sha.suites.tenancy.forbidden_requests import (
     forbid_rights,
     positive_control,
 )
+from pytest_k8sha.suites.tenancy.rbac import bindable_roles
 from pytest_k8sha.suites.tenancy.rbac.access_matrix import platform_namespaces
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
 
@@ -108,10 +109,10 @@ def judge_bindings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
         attempts = [_binding_attempt(persona, namespace) for namespace in (*namespaces, "")]
         forbid_each(judge, persona, attempts, by=REFUSED_BY)
 
-    # Not by name: tenants share their permissions by binding the roles that a rule names.
-    pairs = [Pair("bind", RBAC_API, resource) for resource in ("roles", "clusterroles")]
-    questions = ((person, tenant.namespaces) for tenant, person in users_and_accounts(tenants))
-    forbid_rights(judge, questions, pairs, named=False)
+    # Tenants share their permissions by binding the roles that a rule names, so such a role is judged by its rules.
+    questions = [(person, tenant.namespaces) for tenant, person in users_and_accounts(tenants)]
+    forbid_rights(judge, questions, bindable_roles.BIND, named=False)
+    bindable_roles.forbid_gains(judge, questions)
 
 
 def _role_attempt(kind: str, namespace: str = "") -> Attempt:
