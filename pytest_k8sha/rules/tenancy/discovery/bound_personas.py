@@ -15,7 +15,11 @@ ROLES = (
 """Each persona role, with the words in a ClusterRole's name that indicate it. The most privileged comes first."""
 
 Bound = dict[str, dict[str, set[str]]]
-"""Namespace → subject, as ``User alice`` or ``Group devs`` → the names of the roles that it has there."""
+"""Namespace → subject, as ``User alice`` or ``Group devs`` → the names of the roles that it has there. The
+namespace of a ClusterRoleBinding is empty."""
+
+Roles = dict[str, set[tuple[str, str]]]
+"""Subject → the namespace and the name of each role that it has."""
 
 
 @dataclass(frozen=True)
@@ -38,47 +42,66 @@ class FoundPersona:
 
 
 def subjects(bindings: Iterable[Mapping[str, Any]]) -> Bound:
-    """Returns the users and groups of RoleBindings. Omits Kubernetes' own identities, and service accounts, which the
+    """Returns the users and groups of bindings. Omits Kubernetes' own identities, and service accounts, which the
     checks review anyway."""
     bound: Bound = {}
     for binding in bindings:
         for subject in binding.get("subjects") or []:
             name = str(subject.get("name") or "")
             if subject.get("kind") in {"User", "Group"} and name and not name.startswith("system:"):
-                roles = bound.setdefault(binding["metadata"]["namespace"], {})
+                roles = bound.setdefault(binding["metadata"].get("namespace", ""), {})
                 roles.setdefault(f"{subject['kind']} {name}", set()).add(
                     str(binding["roleRef"]["name"])
                 )
     return bound
 
 
+def roles_by_subject(bound: Bound, namespaces: Iterable[str]) -> Roles:
+    """Returns the roles that each subject has in these namespaces."""
+    roles: Roles = {}
+    for namespace in namespaces:
+        for subject, names in bound.get(namespace, {}).items():
+            roles.setdefault(subject, set()).update((namespace, name) for name in names)
+    return roles
+
+
 def personas(
-    namespaces: Collection[str], bound: Bound, foreign: Collection[str]
+    namespaces: Collection[str], bound: Bound, foreign: Collection[str], all_roles: Roles
 ) -> tuple[list[FoundPersona], list[str]]:
     """Returns one persona for each set of roles, and the names of the other subjects, whose roles are a persona's.
 
     ``foreign`` subjects are also bound in other tenants' namespaces, and are omitted. If no subject remains, the
-    service account ``default`` is the persona.
+    service account ``default`` is the persona. ``all_roles`` has the roles of subjects in the whole cluster: a subject
+    also becomes a persona if it has a role outside the tenant that the persona with its roles lacks.
     """
-    roles: dict[str, set[tuple[str, str]]] = {}
-    for namespace in namespaces:
-        for subject, names in bound.get(namespace, {}).items():
-            if subject not in foreign:
-                roles.setdefault(subject, set()).update((namespace, name) for name in names)
-
-    chosen: dict[frozenset[tuple[str, str]], FoundPersona] = {}
-    left_out = []
+    roles = roles_by_subject(bound, namespaces)
     # A group represents all of its members, so it takes precedence over a single user.
-    for subject in sorted(roles, key=lambda name: (not name.startswith("Group "), name)):
-        bound_roles = frozenset(roles[subject])
-        if bound_roles in chosen:
+    ordered = sorted(
+        (subject for subject in roles if subject not in foreign),
+        key=lambda name: (not name.startswith("Group "), name),
+    )
+
+    first_with_roles: dict[frozenset[tuple[str, str]], str] = {}
+    for subject in ordered:
+        first_with_roles.setdefault(frozenset(roles[subject]), subject)
+
+    # The others come last, so that a binding outside the tenant does not rename a persona.
+    first = list(first_with_roles.values())
+    others = [subject for subject in ordered if subject not in first]
+
+    chosen: dict[str, FoundPersona] = {}
+    left_out = []
+    for subject in (*first, *others):
+        held = all_roles.get(subject, roles[subject])
+        is_represented = any(held <= all_roles.get(other, roles[other]) for other in chosen)
+        if subject not in first and is_represented:
             left_out.append(subject.partition(" ")[2])
             continue
 
-        role_names = {role for _, role in bound_roles}
+        role_names = {role for _, role in roles[subject]}
         in_use = {persona.role for persona in chosen.values()}
         role = _unused_role(persona_role(role_names), in_use)
-        chosen[bound_roles] = _persona_for(subject, role, role_names)
+        chosen[subject] = _persona_for(subject, role, role_names)
 
     if not chosen:
         reason = "no user or group of this tenant has a RoleBinding, so the default service account is used"

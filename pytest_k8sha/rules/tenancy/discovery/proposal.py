@@ -10,10 +10,12 @@ from typing import TYPE_CHECKING, Any
 
 import yaml
 
+from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.rules.tenancy.discovery import bound_personas, namespace_owners, platform_evidence
 from pytest_k8sha.rules.tenancy.discovery.bound_personas import FoundPersona, slug
 from pytest_k8sha.rules.tenancy.discovery.namespace_owners import BY_NAME, BY_ROLES
+from pytest_k8sha.rules.tenancy.permissions.rbac_rules import API_VERSION, allows_everything
 from pytest_k8sha.rules.tenancy.promises import PROMISES
 
 if TYPE_CHECKING:
@@ -129,9 +131,13 @@ def propose(
     bindings: Iterable[Mapping[str, Any]],
     label: str = "",
     platform: Mapping[str, str] | None = None,
+    *,
+    cluster_bindings: Iterable[Mapping[str, Any]] = (),
+    admin_roles: Collection[str] = ("cluster-admin",),
 ) -> Proposal:
     """Returns the proposal for these Namespace and RoleBinding objects. ``label`` is the label key that names a
-    namespace's tenant; by default it is detected. Without ``platform``, names and labels decide what is no tenant."""
+    namespace's tenant; by default it is detected. Without ``platform``, names and labels decide what is no tenant.
+    ``admin_roles`` are the ClusterRoles that allow everything."""
     spaces = [dict(space) for space in namespaces]
     bound = bound_personas.subjects(bindings)
     grouping = namespace_owners.group(spaces, bound, label, platform)
@@ -141,10 +147,12 @@ def propose(
     tenant_counts = Counter(chain.from_iterable(subjects))
     shared = {subject for subject, count in tenant_counts.items() if count > 1}
 
+    all_roles = _roles_to_review(bound | bound_personas.subjects(cluster_bindings), admin_roles)
+
     names: set[str] = set()
     tenants = []
     for entry, own_subjects in zip(grouping.groups, subjects, strict=True):
-        personas, members = bound_personas.personas(entry.namespaces, bound, shared)
+        personas, members = bound_personas.personas(entry.namespaces, bound, shared, all_roles)
         tenant = ProposedTenant(
             name=_unused_name(entry.owner.name, names),
             namespaces=entry.namespaces,
@@ -160,6 +168,21 @@ def propose(
     return Proposal(tuple(tenants), grouping.platform)
 
 
+def _roles_to_review(
+    bound: bound_personas.Bound, admin_roles: Collection[str]
+) -> bound_personas.Roles:
+    """Returns all roles of each subject, except for cluster administrators.
+
+    An administrator may be an operator who also works in a tenant. As a persona, it would fail nearly every check. As a
+    member, it makes TEN-ACC-010 inconclusive.
+    """
+    roles = bound_personas.roles_by_subject(bound, bound)
+    for subject, names in bound.get("", {}).items():
+        if names.intersection(admin_roles):
+            del roles[subject]
+    return roles
+
+
 def _bound_in(namespaces: Iterable[str], bound: bound_personas.Bound) -> set[str]:
     subjects: set[str] = set()
     for namespace in namespaces:
@@ -170,9 +193,24 @@ def _bound_in(namespaces: Iterable[str], bound: bound_personas.Bound) -> set[str
 def read(cluster: Cluster, label: str = "", platform: Mapping[str, str] | None = None) -> Proposal:
     """The proposal for a cluster. Raises `ApiError` and `TransportError`."""
     namespaces = cluster.snapshot.current("v1", "Namespace")
-    bindings = cluster.snapshot.current("rbac.authorization.k8s.io/v1", "RoleBinding")
+    bindings = cluster.snapshot.current(API_VERSION, "RoleBinding")
+    platform = platform or platform_evidence.platform_of(cluster, [label])
+
+    try:
+        cluster_bindings = cluster.snapshot.current(API_VERSION, "ClusterRoleBinding")
+        cluster_roles = cluster.snapshot.current(API_VERSION, "ClusterRole")
+    except K8shaError:
+        # TEN-ACC-010 needs these lists to judge the members, and reports the error.
+        return propose(namespaces, bindings, label, platform)
+
+    admin_roles = {name_of(role) for role in cluster_roles if allows_everything(role)}
     return propose(
-        namespaces, bindings, label, platform or platform_evidence.platform_of(cluster, [label])
+        namespaces,
+        bindings,
+        label,
+        platform,
+        cluster_bindings=cluster_bindings,
+        admin_roles=admin_roles,
     )
 
 

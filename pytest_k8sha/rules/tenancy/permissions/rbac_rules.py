@@ -29,6 +29,14 @@ def subject_name(subject: dict[str, Any], namespace: str) -> str:
     return str(subject["name"])
 
 
+def allows_everything(role: dict[str, Any]) -> bool:
+    """Returns whether a role allows every verb on every resource, like ``cluster-admin``."""
+    return any(
+        all("*" in (rule.get(field) or ()) for field in ("verbs", "apiGroups", "resources"))
+        for rule in role.get("rules") or ()
+    )
+
+
 class _Grant(NamedTuple):
     """A binding as it applies to one of its subjects, with the rules of its role."""
 

@@ -31,7 +31,7 @@ from pytest_k8sha.rules.tenancy.permissions.rbac_public import (
     namespace_of,
     subjects_of,
 )
-from pytest_k8sha.rules.tenancy.permissions.rbac_rules import API_VERSION
+from pytest_k8sha.rules.tenancy.permissions.rbac_rules import API_VERSION, allows_everything
 from pytest_k8sha.rules.workloads.namespaces import is_add_on, is_system
 from pytest_k8sha.suites.tenancy.fixes import pod_specs
 
@@ -157,7 +157,7 @@ class BindingFixes:
             return {}
 
         subjects = subjects_of(binding)
-        is_admin = not namespace and any(map(_grants_everything, role.get("rules") or ()))
+        is_admin = not namespace and allows_everything(role)
         may_lose = [each for each in subjects if self._may_lose(each, cluster_admin=is_admin)]
         removed = [subject for subject in may_lose if self._must_leave(subject, namespace, role)]
         kept = [subject for subject in subjects if subject not in removed]
@@ -333,10 +333,6 @@ def _granted(rule: Object, forbidden: Mapping[str, frozenset[str]]) -> dict[str,
             if parsed.matches(Pair(verb, "", resource, subresource)):
                 granted.setdefault(name, []).append(verb)
     return granted
-
-
-def _grants_everything(rule: Object) -> bool:
-    return all("*" in (rule.get(key) or ()) for key in ("apiGroups", "resources", "verbs"))
 
 
 def _removal(binding: Object, removed: Sequence[str]) -> Change:

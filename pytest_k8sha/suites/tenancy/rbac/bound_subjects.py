@@ -10,11 +10,17 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import Cause, check
+from pytest_k8sha.rules.judge import about
 from pytest_k8sha.rules.tenancy.permissions.access import Rule, served_pairs
-from pytest_k8sha.rules.tenancy.permissions.rbac_public import PUBLIC_SUBJECTS, subjects_of
+from pytest_k8sha.rules.tenancy.permissions.rbac_public import (
+    PUBLIC_SUBJECTS,
+    binding_name,
+    subjects_of,
+)
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.fixes.bindings import BindingFixes
 from pytest_k8sha.suites.tenancy.rbac import public_bindings
+from pytest_k8sha.suites.tenancy.rbac.member_permissions import MemberPermissions
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -79,7 +85,30 @@ def judge_members(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
             count = len(bound[tenant.name])
             judge.passed(tenant, f"{count} bound subjects belong to it or to the platform")
 
+    _judge_member_permissions(judge, cluster, tenants, bound_everywhere)
     _judge_cluster_bindings(judge, cluster, fixes)
+
+
+def _judge_member_permissions(
+    judge: Judge, cluster: Cluster, tenants: Sequence[Tenant], platform: set[str]
+) -> None:
+    """Reports the members that have more permissions than the personas, because only personas are reviewed."""
+    with_members = [tenant for tenant in tenants if tenant.expects.members]
+    if not with_members:
+        return
+
+    platform_names = {subject.partition(" ")[2] for subject in platform}
+    permissions = MemberPermissions(cluster, tenants)
+    for tenant in with_members:
+        members = [name for name in tenant.expects.members if name not in platform_names]
+        for member, bindings in permissions.unreviewed(tenant, members).items():
+            names = ", ".join(map(binding_name, bindings))
+            about(judge, tenant).inconclusive(
+                f"{tenant}: member {member}",
+                f"has permissions that no persona has, through {names}, and they were not reviewed. If {member} "
+                "belongs to the tenant, make it a persona in a mapping file (`k8sha tenants find`). A cluster "
+                "administrator needs no RoleBinding: remove it from the tenant's RoleBindings and `members`",
+            )
 
 
 def _report_outsider(
