@@ -229,11 +229,14 @@ def check_coverage(
     dumps it, or if its data is in a `hostPath` volume.
 
     A claim is skipped if a tool or operator that k8sha does not read may back it up. It is
-    inconclusive if the objects of a known tool cannot be listed.
+    inconclusive if the objects of a known tool cannot be listed. The backup of a volume is skipped if
+    a well-known server may keep its data outside the claim. So is a workload that writes to a volume
+    without a claim, such as `nfs` or `hostPath`.
 
     Some findings are suggestions: those for caches, message brokers, search indexes, monitoring
     systems and unused claims, and those for claims that are explicitly excluded, unless they belong
-    to a database.
+    to a database. A cache is a problem if a Velero Schedule names its namespace and copies none of
+    its volumes.
 
     A sidecar, or a backup CronJob in the claim's namespace, also counts as a tool that may back it
     up. On a copy, so do Velero's resource policies, and the Schedules in a snapshot of an earlier

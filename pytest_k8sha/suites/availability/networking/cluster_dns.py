@@ -134,6 +134,10 @@ def judge_places(cluster: Cluster, judge: Judge) -> None:
     """The check requires two ready DNS server pods on different nodes, and in different zones if the
     cluster has more than one. On a new kind cluster both pods run on the first node, so the check
     fails.
+
+    A DNS without a ready pod is broken now, and an exception for its redundancy does not cover that.
+    It is not evaluated if its Service has no selector, or if it has no pod on GKE, where Cloud DNS
+    may answer.
     """
     server = find(cluster)
     nodes = cluster.snapshot.current("v1", "Node")

@@ -184,6 +184,9 @@ def judge_zones(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
 def judge_nodes(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     """Loses each node of a copy in turn. Nodes with the same labels, taints, size and pods share
     one scenario. Pods and the control plane are judged as in AVL-WIF-001.
+
+    Both checks skip a DaemonSet that serves outside clients from only one node or zone. It is then
+    not known whether the cluster survives.
     """
     _rehearse_and_judge(judge, sweep, scenarios.nodes(sweep.source.snapshot), namespaces)
 

@@ -54,7 +54,8 @@ def judge_members(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
     Members of another tenant fail, and so do the public subjects that TEN-ACC-011 lists. The
     platform owns its service accounts, other `system:` names, and any subject that is bound in
     every tenant. Any other user or group is inconclusive until you add it to the tenant, as a
-    persona or in `members` under `expects`.
+    persona or in `members` under `expects`. So is a member with permissions that no persona has,
+    unless it is bound in every tenant.
 
     A ClusterRoleBinding that gives a public subject access to namespaced resources fails too.
     """

@@ -96,7 +96,9 @@ def judge_roles(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
 )
 def judge_bindings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Every persona tries to bind cluster-admin to itself: in its own namespace, in those of other
-    tenants, in kube-system, and cluster-wide.
+    tenants, in kube-system, and cluster-wide. A role that it may bind by name fails if it adds
+    `bind`, `escalate`, or write access to namespaces, quotas, LimitRanges, Endpoints or
+    EndpointSlices.
 
     The check covers the personas and every ServiceAccount in the tenant's namespaces.
     """

@@ -208,7 +208,8 @@ def lifecycle_attempts(namespace: str, existing: dict[str, Any]) -> list[Attempt
 )
 def judge_metadata(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Every persona, and every ServiceAccount in the tenant's namespaces, tries to change the labels
-    and owners of its own namespaces, those of other tenants, and `kube-system`.
+    and owners of its own namespaces, those of other tenants, and `kube-system`. A user who may patch
+    their own namespace also tries to remove and to change its existing labels.
 
     A read-only run that rehearses losses, such as `k8sha check`, sends the dry runs to its copy. So
     do TEN-NSP-002, TEN-ESC-001, TEN-ESC-002, TEN-HIJ-001 and TEN-HIJ-002. There, the result is:
