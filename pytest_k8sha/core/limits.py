@@ -101,5 +101,7 @@ def nested_too_deeply(value: object) -> bool:
     level = [value]
     for _ in range(DEPTH):
         # The items of lists and dictionaries, five times as fast as a loop.
-        level = level and gc.get_referents(*level)
+        level = gc.get_referents(*level)
+        if not level:
+            return False
     return any(isinstance(item, dict | list) for item in level)
