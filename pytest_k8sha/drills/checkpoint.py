@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import shutil
+import string
+import unicodedata
 from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
@@ -17,6 +19,9 @@ from pytest_k8sha.core.safety.written_credentials import mask_prose
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.disaster_recovery.continuity.drill_record import same_person
 from pytest_k8sha.drills.spec import RaisedFinding
+
+_QUOTES = "\"'\u2018\u2019\u201c\u201d"
+_FINAL_PUNCTUATION = ".,;:!\u3002"
 
 
 class Question(BaseModel):
@@ -143,7 +148,7 @@ class Checkpoint(BaseModel):
 
         # The expected answer is in the drill file anyway, and masking it would fail the step.
         text = text.strip()
-        if text.casefold() != question.expect.casefold():
+        if not is_same_answer(text, question.expect):
             text = mask_prose(text, question.text)
 
         masked_findings = [
@@ -160,6 +165,20 @@ class Checkpoint(BaseModel):
         if not path.exists():
             return None
         return ManualAnswer.model_validate_json(path.read_bytes())
+
+
+def is_same_answer(answer: str, expected: str) -> bool:
+    """Whether two answers are equal apart from case, spacing, full-width forms, quotes and final punctuation.
+
+    A question mark counts, because "Yes?" is no confirmation.
+    """
+
+    def words(text: str) -> list[str]:
+        plain = unicodedata.normalize("NFKC", text).casefold()
+        bare = plain.lstrip(_QUOTES + " ").rstrip(_QUOTES + _FINAL_PUNCTUATION + string.whitespace)
+        return (bare or plain).split()
+
+    return words(answer) == words(expected)
 
 
 def _root() -> Path:

@@ -337,7 +337,7 @@ class Manual(_Part):
 
     question: Text
     expect: Annotated[str, BeforeValidator(_yes_or_no)] = Field(
-        default="", description="any other answer fails"
+        default="", description="any other answer fails; case and a final full stop are ignored"
     )
     by: Literal["operator", "witness", "approver"] | None = Field(
         default=None, description="the role that answers"

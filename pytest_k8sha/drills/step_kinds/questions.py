@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.durations import text_of
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillFinding
-from pytest_k8sha.drills.checkpoint import ManualAnswer, Question
+from pytest_k8sha.drills.checkpoint import ManualAnswer, Question, is_same_answer
 from pytest_k8sha.drills.context import Context, StepOutcome
 
 if TYPE_CHECKING:
@@ -55,7 +55,7 @@ def _outcome(
         "answered_at": time,
         "findings": findings,
     }
-    if prompt.expect and answer.text.casefold() != prompt.expect.casefold():
+    if prompt.expect and not is_same_answer(answer.text, prompt.expect):
         return StepOutcome(f"the answer is not {prompt.expect!r}", Verdict.FAILED, fields=fields)
 
     return StepOutcome("answered", fields=fields)
