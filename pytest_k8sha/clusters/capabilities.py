@@ -245,6 +245,11 @@ def _nodes(client: Client, capabilities: Capabilities, lists: Snapshot | None = 
     if len(nodes) > len(simulated):
         capabilities.known["nodes:real"] = f"{len(nodes) - len(simulated)} nodes run pods"
 
+    # A context does not say that it leads to a test cluster.
+    on_kind = [n for n in nodes if str(n.get("spec", {}).get("providerID")).startswith("kind://")]
+    if on_kind:
+        capabilities.counts["kind_nodes"] = len(on_kind)
+
 
 def _members(client: Client, capabilities: Capabilities) -> None:
     capabilities.counts["members"] = len(apiservers.endpoints(client))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import errno
 import os
 import sys
 import tempfile
@@ -13,6 +14,7 @@ from pytest_k8sha.core import temporary
 
 _LONGEST_SOCKET_PATH = 100
 """The kernel takes 107 bytes on Linux and 103 on macOS."""
+_NO_HARD_LINKS = frozenset({errno.EPERM, errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOSYS})
 
 
 @contextlib.contextmanager
@@ -45,6 +47,27 @@ def write(path: Path, content: str | bytes, *, mode: int = 0o600, durable: bool 
         if durable:
             file.flush()
             os.fsync(file.fileno())
+
+
+def create(path: Path, content: bytes, *, mode: int = 0o600) -> bool:
+    """Writes a file atomically and durably, unless it exists. Returns whether it was written.
+
+    On a file system without hard links, such as some SMB shares, it replaces an existing file.
+    """
+    part = path.with_name(f"{path.name[:50]}.{temporary.name()}.new")
+    with temporary.registered(part):
+        try:
+            write(part, content, mode=mode, durable=True)
+            os.link(part, path)
+        except FileExistsError:
+            return False
+        except OSError as error:
+            if error.errno not in _NO_HARD_LINKS or not part.exists():
+                raise
+            part.replace(path)
+        finally:
+            part.unlink(missing_ok=True)
+    return True
 
 
 @contextlib.contextmanager

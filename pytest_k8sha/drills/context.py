@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import WaitTimeout
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.core.notifications.delivery import Delivery, Notification, send
+from pytest_k8sha.core.notifications.delivery import Delivery, Notification, send, with_index
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.drills.monitor import Monitor
 from pytest_k8sha.drills.outage_causes.database_causes import DatabaseSearch
@@ -150,6 +150,7 @@ class Context:
             return []
 
         notification = Notification(event, f"Drill {self.drill.name}: {title}", text)
+        notification = with_index(notification, self.recorder.index_head)
         deliveries = list(send(self.drill.receivers, notification, redactor=self.recorder.redactor))
         for delivery in deliveries:
             if delivery.error:

@@ -178,7 +178,19 @@ class Drill:
             source=source,
             source_file=self.recorded_path(file),
             bia_limit=self.bia_limits.get(name),
+            measured_by=self._measured_by(name),
         )
+
+    def _measured_by(self, name: str) -> str:
+        """Returns the kind of probe or ledger that measures an objective, as a key of `drill_record.MEASURED_BY`."""
+        probe = self.spec.probe
+        ledger = self.spec.ledger
+        if probe and name != "rpo":
+            return "probe." + next((key for key in ("ready", "api") if getattr(probe, key)), "url")
+        if ledger:
+            keys = ("api", "store", "storage_class", "database")
+            return "ledger." + next((key for key in keys if getattr(ledger, key)), "url")
+        return ""
 
     def hold(self, location: Location, step: DrillStep) -> float:
         """Returns the minimum duration of a step's fault."""

@@ -21,6 +21,7 @@ from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.disaster_recovery.continuity.cluster_facts import NODE_CAPABILITIES
 from pytest_k8sha.faults.chaos.lock import ClusterLock
 from pytest_k8sha.suites.undo_handlers import WAYS
 
@@ -102,9 +103,15 @@ class Environment:
             # An API server that has just started is not in default/kubernetes yet.
             counts["members"] = state.options.get("members", counts["members"])
             identity = {"name": name, "version": capabilities.version, "uid": capabilities.uid}
+            nodes = {
+                key: value
+                for key, value in capabilities.as_dict().items()
+                if key in NODE_CAPABILITIES
+            }
             yield {
                 **identity,
                 **counts,
+                "node_capabilities": nodes,
                 "provider": state.provider,
                 "made": state.made,
                 "ceiling": cluster.ceiling,

@@ -25,6 +25,7 @@ from pytest_k8sha.disaster_recovery.continuity.drill_record import (
     Event,
     EventKind,
 )
+from pytest_k8sha.disaster_recovery.continuity.index.entries import RECORD_FIELD
 
 ATTACHMENTS = {
     "drill.yaml": "the drill file",
@@ -37,8 +38,16 @@ class Recorder:
     aborts the drill, and no later line is written."""
 
     def __init__(
-        self, result: DrillResult, out: Path, run: Run, progress: Callable[[str], None]
+        self,
+        result: DrillResult,
+        out: Path,
+        run: Run,
+        progress: Callable[[str], None],
+        *,
+        index_head: dict[str, Any] | None = None,
     ) -> None:
+        self.index_head = index_head
+        """The head of the index after the drill's last entry."""
         self.result = result
         self.out = out
         self._run = run
@@ -57,7 +66,10 @@ class Recorder:
         )
         self._record = hash_chain.Record(out / name, run, redactor=self._redactor)
         versions = {"tool_version": __version__, "python": platform.python_version()}
-        self.append("run.start", {**versions, "clusters": result.plan.clusters})
+        start: dict[str, Any] = {**versions, "clusters": result.plan.clusters}
+        if index_head:
+            start[RECORD_FIELD] = index_head
+        self.append("run.start", start)
 
     @property
     def redactor(self) -> Redactor:

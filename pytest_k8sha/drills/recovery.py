@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import threading
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.cleanup import recover as runs
 from pytest_k8sha.clusters.providers.registry import Registry
@@ -11,9 +11,10 @@ from pytest_k8sha.clusters.run import RunFolder
 from pytest_k8sha.clusters.spec import ClusterSpec
 from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError, UsageError
 from pytest_k8sha.core.model import Run, Verdict, nonce
+from pytest_k8sha.core.notifications.delivery import index_line
 from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.disaster_recovery.continuity import drill_record
-from pytest_k8sha.drills import conclusion, files
+from pytest_k8sha.drills import conclusion, drill_index, files
 from pytest_k8sha.drills.checkpoint import Checkpoint
 from pytest_k8sha.drills.context import Context
 from pytest_k8sha.drills.environment import Environment
@@ -43,6 +44,7 @@ def recover(checkpoint: Checkpoint, progress: Progress, *, close: bool = True) -
                 f"the rollback of step {step}: the record is gone" for step in checkpoint.rollbacks
             ]
             if result:
+                list_end(checkpoint, progress)
                 publish(checkpoint, None, progress)
             else:
                 checkpoint.delete()
@@ -66,6 +68,7 @@ def recover(checkpoint: Checkpoint, progress: Progress, *, close: bool = True) -
 
         recorder.close()
         if close:
+            list_end(checkpoint, progress)
             publish(checkpoint, None, progress)
     except K8shaError as error:
         outcome.remains.append(str(error))
@@ -183,6 +186,21 @@ def steps_to_keep(drill: Drill, result: DrillResult) -> list[str]:
         ):
             kept.append(recorded.id)
     return kept
+
+
+def list_end(checkpoint: Checkpoint, progress: Progress) -> dict[str, Any] | None:
+    """Adds the closed record to the index, and returns its head. A failure changes no verdict."""
+    result = drill_record.load(checkpoint.out)[-1]
+    try:
+        head = drill_index.end(checkpoint.out, result)
+    except K8shaError as error:
+        progress(
+            f"the index was not updated, so an evidence pack will report this drill as abandoned: {error}"
+        )
+        return None
+
+    progress(index_line(head))
+    return head
 
 
 def publish(checkpoint: Checkpoint, drill: Drill | None, progress: Progress) -> DrillResult:

@@ -16,7 +16,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.runtime.signals import Interruption
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.disaster_recovery.continuity import drill_record
-from pytest_k8sha.drills import clients, conclusion, inputs, recovery
+from pytest_k8sha.drills import clients, conclusion, drill_index, inputs, recovery
 from pytest_k8sha.drills.checkpoint import Checkpoint
 from pytest_k8sha.drills.context import Context
 from pytest_k8sha.drills.environment import Environment
@@ -73,8 +73,8 @@ class Runner:
             self._progress(text)
 
     def _open(self, killed: Checkpoint | None) -> tuple[Context, Executor]:
-        """Creates the run folder, the checkpoint and the record. A ``killed`` run keeps its id and
-        record.
+        """Creates the run folder, the checkpoint, the entry in the index and the record. A ``killed``
+        run keeps its id and record.
         """
         drill = self.drill
         self._inputs = inputs.collect(drill)
@@ -103,7 +103,8 @@ class Runner:
         )
         try:
             checkpoint.save(drill.source)
-            recorder = Recorder(result, out, folder.run, self._say)
+            head = drill_index.start(out, result, drill_index.plan_folders(drill))
+            recorder = Recorder(result, out, folder.run, self._say, index_head=head)
         except K8shaError:
             folder.close(clean=True)
             if not killed:
@@ -241,6 +242,8 @@ class Runner:
             end = conclusion.with_diagnosis(end, self._diagnosis)
         recorder.end(end)
         recorder.close()
+        head = recovery.list_end(context.checkpoint, recorder.say)
+        recorder.index_head = head or recorder.index_head
         result = recovery.publish(context.checkpoint, self.drill, recorder.say)
         lines = [result.end.reason, *map(conclusion.describe, result.objectives.values())]
         lines += result.end.diagnosis_lines

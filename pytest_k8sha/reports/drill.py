@@ -15,7 +15,7 @@ from pytest_k8sha.core import durations
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.hash_chain import raw_lines
-from pytest_k8sha.disaster_recovery.continuity import drill_record
+from pytest_k8sha.disaster_recovery.continuity import cluster_facts, drill_record
 from pytest_k8sha.reports import controls, copies, html, labels
 from pytest_k8sha.reports.comparison import drill_changes
 from pytest_k8sha.reports.merge import merge, recorded_result
@@ -249,6 +249,8 @@ class DrillReport:
             warnings.append(_STATUS[drill.end.status])
         if any(map(copies.is_twin, drill.clusters.values())):
             warnings.append("The drill ran on a copy, not on the cluster itself.")
+        elif "simulated" in map(cluster_facts.nodes_of, drill.clusters.values()):
+            warnings.append("The nodes were simulated, so no container ran.")
         if drill.resumed:
             warnings.append("The drill was interrupted and resumed.")
         if drill.end.leftovers:
@@ -275,8 +277,11 @@ class DrillReport:
             parts = [str(facts[key]) for key in ("provider", "version") if facts.get(key)]
             if facts.get("made"):
                 parts.append("created for testing")
-            if facts.get("provider") == "local":
-                parts.append("simulated nodes")
+            elif cluster_facts.is_test_cluster(facts):
+                parts.append("test cluster")
+            nodes = cluster_facts.nodes_of(facts)
+            if nodes in {"simulated", "mixed"}:
+                parts.append("simulated nodes" if nodes == "simulated" else "some simulated nodes")
             descriptions.append(f"{name} ({', '.join(parts) or 'not described'})")
         return "; ".join(descriptions)
 

@@ -17,11 +17,12 @@ from unittest.mock import patch
 
 import yaml
 
-from pytest_k8sha import __version__, reports, rules
+from pytest_k8sha import __version__, rules
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ProgramFailed
-from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.core.safety.hash_chain import Record
+from pytest_k8sha.disaster_recovery.backup.real_restores import RealRestore, step_fields
 from pytest_k8sha.disaster_recovery.continuity import drill_record, follow_up, history
 from pytest_k8sha.disaster_recovery.continuity.drill_record import (
     Attachment,
@@ -34,13 +35,17 @@ from pytest_k8sha.disaster_recovery.continuity.drill_record import (
     StepEntry,
 )
 from pytest_k8sha.disaster_recovery.continuity.period import Period
+from pytest_k8sha.drills import drill_index
 from pytest_k8sha.drills.conclusion import conclude
 from pytest_k8sha.reports import exceptions
 from pytest_k8sha.reports.formats import exports
 from pytest_k8sha.reports.nightly.baseline import Baseline
 from pytest_k8sha.reports.nightly.night import Night
+from pytest_k8sha.reports.nightly.night_index import NightIndex
+from pytest_k8sha.reports.nightly.outcome import NightOutcome
 from pytest_k8sha.reports.nightly.store import FolderStore
 from tests.unit.history_sample import CODES, IMAGE, REPLICAS, finding, result
+from tests.unit.reports.recovery import samples as recovery
 
 YEAR = 2025
 IN_USE = {
@@ -126,15 +131,25 @@ EXCEPTIONS = {
 }
 """By the day on which each was added."""
 
+COVERAGE = "RST-COV-001"
+PAYMENTS_DATA = ObjectRef("PersistentVolumeClaim", "ledger", "payments")
+RECOVERY_POINTS = [
+    recovery.point("ledger", "payments"),
+    recovery.point("orders", "shop"),
+    recovery.point("uploads", "shop", **recovery.NO_BACKUP),
+    recovery.point("warehouse", "reporting"),
+]
+
 
 def write_files(folder: Path, schedule: list[tuple[str, str, str]]) -> None:
     """Writes the BIA and the calendar."""
     drills = []
     for day, title, name in schedule:
         services = [service for service in LIMITS if name.startswith(service)]
-        drills.append(
-            {"name": title, "drill_name": name, "date": day_of(day), "services": services}
-        )
+        entry = {"name": title, "drill_name": name, "date": day_of(day), "services": services}
+        if name.endswith("tabletop"):
+            entry["type"] = "tabletop"
+        drills.append(entry)
 
     folder.mkdir(parents=True, exist_ok=True)
     (folder / "bia.yaml").write_text(BIA)
@@ -151,20 +166,32 @@ def write_drill(
     cluster: dict[str, Any] = IN_USE,
     rto_limit: float = 0,
     revision: int = 1,
+    ledger: str = "ledger.database",
+    restores: tuple[RealRestore, ...] = (),
+    indexed: bool = True,
 ) -> Path:
-    """Writes a run of the service with which ``name`` begins. ``revision`` is that of the manifests that it read."""
+    """Writes a run of the service with which ``name`` begins. ``revision`` is that of the manifests that it read.
+
+    Without ``indexed``, it is a run of a release that wrote no index.
+    """
     service, _, fault = name.partition("-")
     started = datetime.combine(day_of(day), time(9), UTC)
     back = started + timedelta(seconds=rto)
     bia_rto, bia_rpo = LIMITS[service]
-    objectives = [_objective("rto", rto_limit or bia_rto, rto), _objective("rpo", bia_rpo, rpo)]
+    objectives = [
+        _objective("rto", rto_limit or bia_rto, rto, "probe.url"),
+        _objective("rpo", bia_rpo, rpo, ledger),
+    ]
 
     done = {"cluster": cluster["name"], "started": started, "verdict": Verdict.PASSED}
-    recovery = "restore" if fault == "restore" else "wait"
+    kind = "restore" if fault == "restore" else "wait"
+    restored = step_fields(restores) if restores else {}
     entries = [
         Event(kind="fault", time=started, text="the fault is in effect", step="1"),
         StepEntry(id="1", name="Inject the fault", kind="experiment", duration=0.4, **done),
-        StepEntry(id="2", name=f"Recover {service}", kind=recovery, duration=rto, **done),
+        StepEntry(id="2", name=f"Recover {service}", kind=kind, duration=rto, **done).model_copy(
+            update=restored
+        ),
         Event(kind="service back", time=back),
         *objectives,
     ]
@@ -184,7 +211,13 @@ def write_drill(
             + "\n"
         )
     return _record(
-        folder, plan, (started, back), entries, cluster=cluster, samples="".join(samples)
+        folder,
+        plan,
+        (started, back),
+        entries,
+        cluster=cluster,
+        samples="".join(samples),
+        indexed=indexed,
     )
 
 
@@ -219,13 +252,20 @@ def write_tabletop(
     return _record(folder, plan, (written, written), [step.model_copy(update=answer)])
 
 
-def _objective(name: str, limit: float, value: float) -> Objective:
+def _objective(name: str, limit: float, value: float, measured_by: str) -> Objective:
     upper = value + 1 if value else 0
     verdict = Verdict.PASSED if upper <= limit else Verdict.FAILED
     source = {"source": "bia", "source_file": "bia.yaml", "bia_limit": limit}
     method = "probe" if name == "rto" else "ledger"
     return Objective(
-        name=name, limit=limit, lo=value, hi=upper, verdict=verdict, method=method, **source
+        name=name,
+        limit=limit,
+        lo=value,
+        hi=upper,
+        verdict=verdict,
+        method=method,
+        measured_by=measured_by,
+        **source,
     )
 
 
@@ -241,6 +281,7 @@ def _record(
     *,
     cluster: dict[str, Any] | None = None,
     samples: str = "",
+    indexed: bool = True,
 ) -> Path:
     """Writes the record of a drill with its attachments. The product derives the verdict and the findings."""
     started, ended = times
@@ -255,8 +296,14 @@ def _record(
         }
     )
 
+    start: dict[str, Any] = {"clusters": plan.clusters}
+    if indexed:
+        with patch.object(clock, "wall", return_value=started):
+            planned = drill_record.DrillResult.start(run, plan, started)
+            start["index"] = drill_index.start(path.parent, planned, [folder])
+
     with patch.object(clock, "wall", return_value=started) as wall, Record(path, run) as record:
-        record.append("run.start", {"clusters": plan.clusters})
+        record.append("run.start", start)
         drill_record.append(record, run, plan)
         if cluster:
             record.append("cluster", cluster)
@@ -274,36 +321,51 @@ def _record(
         end = conclude(drill_record.load(path)[0], "completed")
         drill_record.append(record, run, end.model_copy(update={"attachments": tuple(attachments)}))
         record.append("run.end", {"exitstatus": int(end.verdict is not Verdict.PASSED)})
+        if indexed:
+            drill_index.end(path.parent, drill_record.load(path)[0])
     return path
 
 
 def write_night(
-    folder: Path, day: date, *, cluster: dict[str, Any] = IN_USE, full_size: bool = False
+    folder: Path,
+    day: date,
+    *,
+    cluster: dict[str, Any] = IN_USE,
+    full_size: bool = False,
+    hour: int = 2,
+    store: str = "k8sha-records",
 ) -> Path:
     """Stores a night as ``k8sha nightly`` does, without its HTML and JUnit reports. Returns its record."""
-    started = datetime.combine(day, time(2), UTC)
-    store = folder / "k8sha-records"
-    night = Night(FolderStore(store), Baseline(), f"{started:%Y%m%d-%H%M%S}", [cluster["name"]])
+    started = datetime.combine(day, time(hour), UTC)
+    night = Night(
+        FolderStore(folder / store), Baseline(), f"{started:%Y%m%d-%H%M%S}", [cluster["name"]]
+    )
+    checks = [check for check in _checks() if full_size or check["id"] in {REPLICAS, COVERAGE}]
 
     def observe(name: str, path: Path, _: Path | None) -> None:
         with Record(path, f"r{night.name}") as record:
             record.append("run.start", {"clusters": [name], "tool_version": __version__})
             record.append("cluster", cluster)
-            for check in _checks():
-                if full_size or check["id"] == REPLICAS:
-                    record.append("result", {**_result(check, day), "cluster": name})
+            for check in checks:
+                record.append("result", {**_result(check, day), "cluster": name})
 
             if day == BROKEN_NIGHT:
                 raise ProgramFailed("its checks did not end within 1800 s")
             record.append("run.end", {"exitstatus": 1, "other_failures": 0})
 
+    stored = folder / store / "nights" / night.name
+    rules_of_day = [rule for added, rule in EXCEPTIONS.items() if added <= day]
     with patch.object(clock, "wall", return_value=started):
+        index = NightIndex(night)
+        night = index.start()
         night.observe(0, observe, parallel=1, progress=lambda _: None)
 
-    stored = store / "nights" / night.name
-    model = reports.load(stored.glob("record-*.jsonl"))
-    exceptions.apply(model, [rule for added, rule in EXCEPTIONS.items() if added <= day], today=day)
-    exports.write(model, sarif=stored / "findings.sarif", junit=None)
+        records = {cluster["name"]: sorted(stored.glob("record-*.jsonl"))}
+        outcome = NightOutcome.of(night, records, (Path("exceptions.yaml"), rules_of_day))
+        exports.write(outcome.model, sarif=stored / "findings.sarif", junit=None)
+        index.end(outcome, [check["id"] for check in checks])
+
+    assert not index.errors
     return stored / f"record-{cluster['name']}.jsonl"
 
 
@@ -323,6 +385,9 @@ def _result(check: dict[str, Any], day: date) -> dict[str, Any]:
             name, reason="a nightly run only reads", reason_code="needs-write-access", **texts
         )
 
+    if name == COVERAGE:
+        return {**recovery.coverage(*RECOVERY_POINTS), "started": f"{day}T02:00:00+00:00"}
+
     week = day.isocalendar().week
     findings = []
     for number, workload in enumerate(WORKLOADS):
@@ -334,6 +399,13 @@ def _result(check: dict[str, Any], day: date) -> dict[str, Any]:
             findings.append(finding(workload, rule=check["title"]))
 
     return result(name, *findings, reason="", **texts)
+
+
+def payments_restore(day: str, verdict: Verdict = Verdict.PASSED) -> RealRestore:
+    """Returns a real restore of the data of the service payments."""
+    restored_at = datetime.combine(day_of(day), time(9), UTC).timestamp()
+    figures = {"recovered_to": restored_at - 38, "rpo": 38, "duration": 244, "time": restored_at}
+    return RealRestore("prod", PAYMENTS_DATA, verdict, "Velero", **figures)
 
 
 def write_year(folder: Path, *, full_size: bool = False) -> None:
@@ -360,7 +432,8 @@ def write_year(folder: Path, *, full_size: bool = False) -> None:
     edited = write_drill(folder, "10-14", "reporting-restore", 9100, 28800)
     edited.write_text(edited.read_text().replace('"lo":9100', '"lo":6100'))
 
-    write_drill(folder, "11-11", "payments-restore", 244, 38, revision=2)
+    restores = (payments_restore("11-11"),)
+    write_drill(folder, "11-11", "payments-restore", 244, 38, revision=2, restores=restores)
     write_drill(folder, "12-09", "shop-node", 54)
     follow_up.update([folder / "improvements.yaml"], history.load([folder], date.max))
 

@@ -22,6 +22,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.continuity.files import Files
     from pytest_k8sha.disaster_recovery.continuity.history import History
 
+_MAX_HEADS = 3
+"""How many heads of indexes a notification carries. More would not fit into a chat message."""
 
 _paths = click.argument("paths", nargs=-1, metavar="[FILE]…", type=click.Path(path_type=Path))
 _today = click.option(
@@ -286,7 +288,8 @@ def calendar(
     if overdue:
         title = f"k8sha: overdue drills: {len(late_drills)}, overdue improvements: {len(late_improvements)}"
         notification = delivery.Notification("overdue", title, "\n".join(overdue))
-        for outcome in delivery.send(recipients, notification):
+        heads = [index.head.model_dump() for index in history.index.indexes[:_MAX_HEADS]]
+        for outcome in delivery.send(recipients, delivery.with_index(notification, *heads)):
             console.note(str(outcome))
         ctx.exit(1)
 
@@ -321,7 +324,8 @@ def _show(entries: Sequence[Occurrence], opened: Files, day: date, year: int | N
 
     if counts["unscheduled"] and (counts["due"] or counts["overdue"]):
         console.note(
-            "note: a run counts for the schedule entry whose `name` or `drill_name` is the drill's name"
+            "note: a run counts for the schedule entry whose `name` or `drill_name` is the drill's name; "
+            "a tabletop counts only for an entry with `type: tabletop`"
         )
     elif counts["overdue"] and not any(entry.runs for entry in entries):
         console.note(

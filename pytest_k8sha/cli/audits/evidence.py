@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -118,9 +119,32 @@ def pack(
 ) -> None:
     """Pack and sign the record in FOLDER, with its attachments, its report and OSCAL documents.
 
-    With --period, pack the drills and nightly runs below FOLDER, with a summary and the continuity plan.
+    The exit code is 0 when the pack was written, whatever the verdict. A failed or killed drill keeps its verdict,
+    and accepted findings count as failed. No pack is written if the record or an attachment was modified, if a newer
+    release wrote the record, or if the time stamp authority, which is contacted without a proxy, returns no time
+    stamp. An attachment that is binary, or appears to contain a credential, is listed but not included.
 
-    The exit code is 0 when the pack was written, whatever the verdict.
+    The key is Ed25519, ECDSA P-256 or RSA. An encrypted key takes its passphrase from K8SHA_KEY_PASSPHRASE. The PDF
+    uses this machine's fonts, so Chinese names need a font such as Noto Sans CJK. Where Chromium cannot start its
+    sandbox, pass --no-pdf, or set K8SHA_CHROMIUM to a script that runs `exec chromium --no-sandbox "$@"`. The printed
+    page runs no script and loads nothing.
+
+    With --period, pack the drills and nightly runs at any depth below FOLDER and --records, with a summary and the
+    continuity plan. From a bucket, only nights are read. Days are in UTC, and the pack of a period that has not ended
+    is marked as interim. A damaged or missing record is named, and counts neither as done nor as passed; the rest is
+    packed. Near the limit of 1 GiB, the oldest nightly records are counted and listed with their heads, but not
+    included. The pack has each index as a whole, also its entries outside the period. --withhold is not available.
+
+    Drills of a period: one is late if its first complete run is after its date, and missed without such a run. Each
+    finding is a weakness, even without a file of improvements. A pass on a test cluster closes only what was found on
+    a test cluster. If an objective has changed since a drill, a service must meet both limits. An incident that
+    exceeded an RTO is listed even if the drills passed.
+
+    Nights of a period: an incomplete run does not count as checked, and with several clusters the first page counts
+    the nights on which all were checked. A problem is accepted if exceptions in the index covered it on the last
+    checked night. A finding that still fails after its exception has ended is an irregularity. Exceptions for
+    inconclusive subjects are not listed, and their nights count as having incomplete checks. Checks that lacked a
+    prerequisite are counted apart from those that did not apply, and suggestions apart from problems.
     """
     require_extra()
     from pytest_k8sha.disaster_recovery.continuity.period import Period
@@ -217,29 +241,34 @@ def _read_period(
     folders = []
     for number, location in enumerate(locations):
         if "://" in location:
-            folders.append(_download(location, downloads / str(number)))
+            # The pages name a store after its folder.
+            name = re.sub(r"\W+", "-", location.partition("://")[2]).strip("-")
+            folders.append(_download(location, downloads / str(number) / name))
         else:
             folders.append(Path(location))
     return period_summary.load(period, opened, folders, clock.wall().date())
 
 
 def _download(location: str, folder: Path) -> Path:
-    """Copies the records and SARIF reports of a remote store's nights into a folder, and returns the folder."""
-    from pytest_k8sha.reports.evidence.nights import SARIF
+    """Copies the index, the records and the SARIF reports of a remote store into a folder, and returns the folder."""
+    from pytest_k8sha.reports.evidence.night_exceptions import SARIF
     from pytest_k8sha.reports.nightly.history import record_keys
+    from pytest_k8sha.reports.nightly.night_index import copy_index
     from pytest_k8sha.reports.nightly.store import FolderStore, open_store
 
     store = open_store(location)
+    copy = FolderStore(folder)
+    has_index = copy_index(store, copy)
+
     notes: list[str] = []
     nights = record_keys(store, notes)
-    if not any(nights.values()):
+    if not (has_index or any(nights.values())):
         raise UsageError(
             "the store has no night", value=location, remedy="name the --records of `k8sha nightly`"
         )
     for note in notes:
         console.note(f"note: {note}")
 
-    copy = FolderStore(folder)
     for night, keys in nights.items():
         for key in [*keys, f"nights/{night}/{SARIF}"]:
             content = store.get(key)
@@ -262,6 +291,11 @@ def _show(packed: Pack, fingerprint: str) -> None:
             console.say(one_line(line))
         if len(lines) > _MAX_LINES:
             console.say(f"and {len(lines) - _MAX_LINES:,} more, which the pack lists")
+
+    for index in predicate["indexes"]:
+        console.say(
+            f"{index.get('name', 'index')}: {index['length']} entries, head {index['head']}"
+        )
 
     if predicate["withheld"] is not None:
         counts = [f"{kind}: {count}" for kind, count in sorted(predicate["withheld"].items())]

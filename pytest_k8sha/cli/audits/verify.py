@@ -19,7 +19,9 @@ _PATH = click.Path(path_type=Path)
 @click.command("verify")
 @click.argument("record", type=_PATH, metavar="RECORD|PACK")
 @click.option(
-    "--head", metavar="HEX", help="The hash chain head, as reported at the end of the run."
+    "--head",
+    metavar="HEX",
+    help="The head that a run reported. For a pack, also that of an index, as in a notification.",
 )
 @click.option(
     "--length", type=click.IntRange(min=0), metavar="N", help="The line count, as reported."
@@ -35,6 +37,12 @@ _PATH = click.Path(path_type=Path)
     type=_PATH,
     metavar="FILE",
     help="For a pack: the time stamp authority's root certificate.",
+)
+@click.option(
+    "--earlier",
+    type=_PATH,
+    metavar="PACK",
+    help="For the pack of a period: check that it continues the indexes of this earlier pack.",
 )
 @click.option(
     "--original",
@@ -61,12 +69,20 @@ def verify(
     original: Path | None,
     texts: tuple[str, ...],
     as_json: bool,
+    earlier: Path | None = None,
 ) -> None:
     """Check that a RECORD or an evidence PACK is complete and unchanged.
 
     The hash chain detects lines that were edited, removed or moved. Only a chain head that was stored elsewhere, or the
     signature of a pack, proves that the entire record was not replaced. The exit code is 0 when everything verifies,
     whatever the verdicts in it are, else 1.
+
+    A pack never verifies without --key. The command checks its signatures, its files and the chains of its records, and
+    names each changed or added file. For a record of a newer release, it verifies the chain, and says that reading the
+    results needs an upgrade.
+
+    With --earlier, each index of the earlier pack must be the beginning of an index of this one. That pack can cover a
+    period or one drill, and can have another key. A pack that has no index cannot be compared.
     """
     from pytest_k8sha.cli.audits.evidence import require_extra
     from pytest_k8sha.reports.evidence import archive
@@ -83,10 +99,11 @@ def verify(
             length=length,
             original=original,
             withheld_texts=texts,
+            earlier=earlier,
         )
         outcome = {"whole": not pack.problems, **asdict(pack)}
         subject = str(record)
-    elif key or tsa_ca or original or texts:
+    elif key or tsa_ca or original or texts or earlier:
         remedy = "give the archive from `k8sha evidence pack`, or the folder that it unpacks to"
         raise UsageError(
             "the options are for a signed pack, and this is not one",

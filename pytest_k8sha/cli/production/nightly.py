@@ -33,11 +33,14 @@ from pytest_k8sha.core.settings import Settings
 if TYPE_CHECKING:
     from pytest_k8sha.core.notifications.receivers import Receiver
     from pytest_k8sha.reports.nightly.night import Night, Observer
+    from pytest_k8sha.reports.nightly.night_index import NightIndex
     from pytest_k8sha.reports.nightly.outcome import NightOutcome
     from pytest_k8sha.reports.nightly.team_receivers import TeamReceivers
 
 SECONDS = options.Seconds()
 COUNT = click.IntRange(min=1)
+_INDEX_ROWS = 1
+"""The rows of the screen that the head of the index takes."""
 
 
 @click.command("nightly", cls=run.WithRest, context_settings={"show_default": True})
@@ -167,17 +170,25 @@ def nightly(
 
     Each cluster is checked in a separate process at the impact observe; use `k8sha run` for checks that need more.
 
+    The store's index, a hash chain in its folder index/, lists the night when it starts and when it ends, and each
+    night that --keep deletes. Retention never deletes the index. Notifications carry its head. If it cannot be
+    written, the clusters are still checked, and the exit code is 3. An evidence pack reports a night that left out
+    checks as an irregularity, so give trial runs their own --records.
+
     \b
     Exit code: 0 nothing new, 1 a new finding, or a check or cluster without a result (see --fail-on), 2 usage, 3 the
-    records, the reports, a notification or the metrics could not be delivered.
+    records, the index, the reports, a notification or the metrics could not be delivered.
     """
     from pytest_k8sha.cli.results import damaged_records
     from pytest_k8sha.core.network import http_request
+    from pytest_k8sha.core.notifications.delivery import index_line
     from pytest_k8sha.core.notifications.receivers import resolve
     from pytest_k8sha.reports.model import Selection
     from pytest_k8sha.reports.nightly import history, metrics, team_receivers
     from pytest_k8sha.reports.nightly.failures import Failures
+    from pytest_k8sha.reports.nightly.night_index import NightIndex
     from pytest_k8sha.reports.nightly.outcome import NightOutcome
+    from pytest_k8sha.rules.system_checks import built_in_ids
 
     receivers = resolve(notify)
     failures = Failures(receivers, console.note)
@@ -209,12 +220,18 @@ def nightly(
             with failures.collected():
                 _prepare(out)
 
+        store_index = failures.index = NightIndex(tonight)
+        tonight = store_index.start(shard or "", selection, options.split(skip))
+        if store_index.warning:
+            console.note(store_index.warning)
+
         if index < shards:
             with console.working("checking the clusters") as progress:
                 own_clusters = ", ".join(tonight.clusters_of(index)) or "no cluster"
                 progress(f"night {tonight.name}: checking {own_clusters}")
                 tonight.observe(index, observer, parallel=parallel, progress=progress)
         if not reporting:
+            failures.add(*store_index.errors)
             return
 
         # The first shard has the most clusters.
@@ -243,6 +260,10 @@ def nightly(
             with failures.collected(), temporary.folder() as folder:
                 _write_reports(outcome, folder, team_pages=team_pages)
 
+        store_index.end(outcome, built_in_ids())
+        outcome.index_head = store_index.head
+        failures.add(*store_index.errors)
+
         with failures.collected():
             arguments = recorded_run.arguments([out], exceptions, team, namespace)
             _show(outcome, out, arguments, details=details)
@@ -254,7 +275,15 @@ def nightly(
         delivered = only_teams or _notify(outcome, receivers, link)
         unnotified = _notify_teams(outcome, of_teams, team_link)
         with failures.collected():
-            _commit(outcome, keep, failures.show, delivered=delivered, unnotified=unnotified)
+            _commit(
+                outcome,
+                store_index,
+                keep,
+                failures.show,
+                delivered=delivered,
+                unnotified=unnotified,
+            )
+        failures.add(*store_index.errors)
 
         delivered = delivered and not unnotified
         with failures.collected():
@@ -267,6 +296,10 @@ def nightly(
         # The notification above has the errors that came before it.
         if failures.errors and not early_errors:
             failures.notify()
+
+        # A night without news sends no notification, so the log has the head too.
+        if store_index.head:
+            console.note(index_line(store_index.head))
 
         console.note(history.write_page(tonight.store, accepted))
         with ExitStack() as server:
@@ -456,6 +489,7 @@ def _prepare(out: Path) -> None:
 
 def _commit(
     outcome: NightOutcome,
+    store_index: NightIndex,
     option: int,
     note: Callable[[str], None],
     *,
@@ -479,7 +513,13 @@ def _commit(
     def print_deletion(folder: str) -> None:
         note(f"deleted {location}/{folder}: the store's retention is --keep {keep}")
 
-    outcome.commit(delivered=delivered, keep=keep, unnotified=unnotified, on_deleted=print_deletion)
+    outcome.commit(
+        delivered=delivered,
+        keep=keep,
+        unnotified=unnotified,
+        on_deleted=print_deletion,
+        before_deletion=store_index.note_deletion,
+    )
 
 
 def _write_reports(outcome: NightOutcome, folder: Path, *, team_pages: bool) -> None:
@@ -505,7 +545,7 @@ def _show(outcome: NightOutcome, out: Path, arguments: str, *, details: bool) ->
         lines += ["", *recovery_text.details(recovery_table(outcome.model))]
         lines += [message.title(outcome), *message.lines(outcome)]
     else:
-        lines = message.screen(outcome, arguments, report, terminal.ROWS - OTHER_ROWS)
+        lines = message.screen(outcome, arguments, report, terminal.ROWS - OTHER_ROWS - _INDEX_ROWS)
 
     for line in lines:
         console.say(line)

@@ -10,7 +10,7 @@ import smtplib
 import urllib.request
 from collections.abc import Mapping, Sequence
 from contextlib import closing, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from email.message import EmailMessage
 from email.utils import format_datetime, make_msgid
 from functools import partial
@@ -37,7 +37,8 @@ class Notification:
     """A message to the receivers.
 
     ``event`` is start, abort, verdict, overdue or another word. ``text`` is plain, with the most
-    important lines first. Only a webhook gets ``data``, which is JSON.
+    important lines first. Only a webhook gets ``data``, which is JSON. Its ``index`` lists the
+    ``head`` and ``length`` of stores' indexes, which the other receivers get as a line of text.
     """
 
     event: str
@@ -47,14 +48,28 @@ class Notification:
     data: Mapping[str, Any] = field(default_factory=dict)
 
     def plain(self, max_bytes: int | None = None) -> str:
-        """Title, text and link. A text that is too long is cut, and the link stays."""
+        """Title, text, heads of indexes and link. A text that is too long is cut, and the rest stays."""
         head = f"{self.title}\n{self.text}".strip()
-        tail = f"\n{self.link}".rstrip()
+        last_lines = [*map(index_line, self.data.get("index", ())), self.link]
+        tail = "".join(f"\n{line}" for line in last_lines).rstrip()
         if max_bytes is None or len(f"{head}{tail}".encode()) <= max_bytes:
             return f"{head}{tail}"
 
         ending = f"… (cut){tail}".encode()[: max_bytes // 2]
         return (head.encode()[: max_bytes - len(ending)] + ending).decode(errors="ignore")
+
+
+def index_line(head: Mapping[str, Any]) -> str:
+    """Returns the line with the head of an index, which `k8sha verify --head` takes."""
+    return f"index: {head['length']} entries, head {head['head']}"
+
+
+def with_index(notification: Notification, *heads: Mapping[str, Any] | None) -> Notification:
+    """Adds the heads of indexes to a notification, so that they are also kept outside their stores."""
+    known = [head for head in heads if head]
+    if not known:
+        return notification
+    return replace(notification, data={**notification.data, "index": known})
 
 
 @dataclass(frozen=True)

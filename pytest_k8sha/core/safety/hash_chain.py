@@ -44,6 +44,7 @@ KINDS = (
     "teardown",
     "note",
     "run.end",
+    "index",
     *DRILL_KINDS,
 )
 """The kinds of lines; the documentation of the record describes the data of each."""
@@ -53,7 +54,7 @@ KINDS = (
 class Problem:
     """What is wrong with a record. ``line`` counts from 1, 0 means the file.
 
-    ``kind`` is cut, format, chain or anchor.
+    ``kind`` is cut, format, chain, anchor or unlisted.
     """
 
     line: int
@@ -191,15 +192,7 @@ class Record:
             if self._fd < 0:
                 raise EnvironmentFailure("the record is closed", value=str(self.path))
 
-            line: Line = {
-                "seq": self._seq,
-                "time": clock.wall().isoformat(timespec="milliseconds"),
-                "kind": kind,
-                "data": clean,
-                "prev": self._head,
-                "hash": "",
-            }
-            text, line["hash"] = record_line.encode(line)
+            line, text = new_line(self._seq, self._head, kind, clean)
             self._write(text)
             if kind in {"run.start", "run.end"}:
                 os.fsync(self._fd)
@@ -242,6 +235,20 @@ class Record:
             raise EnvironmentFailure(
                 f"the record cannot be written: {problem}", value=str(self.path)
             )
+
+
+def new_line(seq: int, prev: str, kind: str, data: dict[str, Any]) -> tuple[Line, bytes]:
+    """Returns the line that follows the hash ``prev``, and its bytes."""
+    line: Line = {
+        "seq": seq,
+        "time": clock.wall().isoformat(timespec="milliseconds"),
+        "kind": kind,
+        "data": data,
+        "prev": prev,
+        "hash": "",
+    }
+    text, line["hash"] = record_line.encode(line)
+    return line, text
 
 
 class Busy(UsageError):

@@ -179,14 +179,10 @@ def _is_current(entry: Occurrence, today: date) -> bool:
 
 
 def _is_run_of(drill: PlannedDrill, run: DrillResult) -> bool:
-    """Whether a run counts for a planned drill. A tabletop exercise does not count for another type of drill, and the
+    """Whether a run counts for a planned drill. A tabletop exercise counts only for an entry of that type, and the
     service must match."""
     # 桌面 is the Chinese word for a tabletop exercise.
-    if (
-        run.plan.type == "tabletop"
-        and drill.type
-        and not re.search("table.?top|桌面", plain_text(drill.type))
-    ):
+    if run.plan.type == "tabletop" and not re.search("table.?top|桌面", plain_text(drill.type)):
         return False
     if drill.services and run.plan.service and run.plan.service not in drill.services:
         return False

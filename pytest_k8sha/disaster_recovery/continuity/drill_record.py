@@ -42,6 +42,24 @@ EventKind = Literal[
 AFTER_REMOVAL = "only after the drill removed the fault"
 """What a ``service back`` event says instead of a recovery time, if the service did not recover by itself."""
 
+MEASURED_BY = {
+    "probe.url": "requests to a URL",
+    "probe.ready": "readiness of pods, not requests",
+    "probe.api": "reads of the Kubernetes API",
+    "ledger.url": "writes to a URL",
+    "ledger.database": "writes to a database",
+    "ledger.store": "writes to a temporary bucket",
+    "ledger.storage_class": "writes to a new volume",
+    "ledger.api": "writes of ConfigMaps",
+}
+"""What each kind of probe and ledger measures."""
+
+_EARLIER_METHODS = {
+    "writes to the API of ": "ledger.api",
+    "readiness of all replicas of ": "probe.ready",
+}
+"""In records of earlier releases, only the beginning of the method says what was measured."""
+
 
 class _Model(BaseModel):
     model_config = ConfigDict(frozen=True)
@@ -134,6 +152,23 @@ class Objective(Entry):
     """What set the limit: ``bia`` or ``drill``. Empty in records of earlier releases."""
     source_file: str = ""
     bia_limit: float | None = None
+    measured_by: str = ""
+    """A key of `MEASURED_BY`. Empty in records of earlier releases."""
+
+    @property
+    def subject(self) -> str:
+        """What was measured, as a phrase for a report. Empty if the record does not say."""
+        return MEASURED_BY.get(self._measured_by, "")
+
+    @property
+    def is_of_service(self) -> bool:
+        """False for an RPO from writes of ConfigMaps, which says nothing about the data of a service."""
+        return not (self.name == "rpo" and self._measured_by == "ledger.api")
+
+    @property
+    def _measured_by(self) -> str:
+        earlier = (key for start, key in _EARLIER_METHODS.items() if self.method.startswith(start))
+        return self.measured_by or next(earlier, "")
 
     @property
     def origin(self) -> str:

@@ -166,6 +166,14 @@ def load(paths: Iterable[Path], *, required: bool = True) -> Files:
     return files
 
 
+def add_found_file(files: Files, file: Path) -> None:
+    """Adds the business continuity documents of a file that may belong to another tool. Raises `FileProblems`."""
+    # Most files are manifests, and are not worth parsing.
+    if file.is_file() and _mentions_key(file):
+        for document in filter(_looks_like_continuity_file, documents.read(file)):
+            files.add(document)
+
+
 def _mentions_key(file: Path) -> bool:
     """Whether a file that cannot be parsed looks like a business continuity file. True for an unreadable file."""
     try:

@@ -7,12 +7,16 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.disaster_recovery.continuity import drill_record
+from pytest_k8sha.disaster_recovery.continuity.cluster_facts import (
+    is_test_cluster as is_test_cluster,
+)
+from pytest_k8sha.disaster_recovery.continuity.index import drills, reader
 
 if TYPE_CHECKING:
     from datetime import date
@@ -20,6 +24,7 @@ if TYPE_CHECKING:
 DEFAULT = Path("k8sha-out")
 _DRILL_FILE = "drill.yaml"
 """The copy of its file that a drill leaves next to its record."""
+_UNLISTED = hash_chain.Problem(0, "unlisted", "the index of its store does not have its digest")
 
 
 @dataclass(frozen=True)
@@ -29,6 +34,7 @@ class History:
     records: Sequence[hash_chain.RecordFile] = field(default_factory=list)
     unreadable: Mapping[Path, str] = field(default_factory=dict)
     """The records of drills that are missing or cannot be read at all, with the reason."""
+    index: drills.DrillIndex = field(default_factory=drills.DrillIndex, kw_only=True)
 
     @cached_property
     def drills(self) -> list[drill_record.DrillResult]:
@@ -52,9 +58,25 @@ class History:
         for record in self.records:
             # The time of the first line may be what is damaged.
             earliest = min(line["time"] for line in record.lines)
-            if record.path in held or earliest[:10] <= str(day):
+            listed = self.index.listed.get(record.path)
+            is_listed_by_then = listed is not None and listed.day <= day
+            if record.path in held or is_listed_by_then or earliest[:10] <= str(day):
                 records.append(record)
-        return History(records, self.unreadable)
+
+        later = {path for path, run in self.index.missing.items() if run.day > day}
+        unreadable = {path: text for path, text in self.unreadable.items() if path not in later}
+        return History(records, unreadable, index=self.index)
+
+    def without_unlisted_passes(self) -> History:
+        """Returns the history in which a run proves nothing if its index lacks the digest of its record."""
+        records = []
+        for record in self.records:
+            has_verdict = any(line["kind"] == "drill.end" for line in record.lines)
+            if has_verdict and record.intact and record.path in self.index.unlisted:
+                records.append(replace(record, problems=[_UNLISTED]))
+            else:
+                records.append(record)
+        return History(records, self.unreadable, index=self.index)
 
     def at_heads(self, heads: Collection[str]) -> History:
         """Returns the records truncated at these head hashes."""
@@ -68,11 +90,12 @@ class History:
 
 def load(paths: Sequence[Path], today: date, checks: Iterable[str] = ()) -> History:
     """Reads the records up to ``today`` that contain a drill or one of the checks. Searches folders recursively, by
-    default ``k8sha-out``. Raises `UsageError`."""
+    default ``k8sha-out``, and compares the drills with the indexes in them. Raises `UsageError`."""
     markers = [b'"kind":"drill.', *(f'"check":{json.dumps(check)}'.encode() for check in checks)]
     files: set[Path] = set()
     unreadable: dict[Path, str] = {}
-    for path in paths or filter(Path.is_dir, [DEFAULT]):
+    paths = paths or list(filter(Path.is_dir, [DEFAULT]))
+    for path in paths:
         if path.is_dir():
             files.update(
                 file for file in path.rglob("record*.jsonl") if _is_relevant(file, markers)
@@ -90,7 +113,12 @@ def load(paths: Sequence[Path], today: date, checks: Iterable[str] = ()) -> Hist
         for record in records
         if not (_withheld(record) and record.lines[0]["time"] in originals)
     ]
-    return History(records, unreadable).until(today)
+
+    records, index = drills.compare(records, reader.find(filter(Path.is_dir, paths)))
+    for path in index.missing:
+        reason = drills.REPLACED.message if path.exists() else drills.GONE
+        unreadable.setdefault(path, reason)
+    return History(records, unreadable, index=index).until(today)
 
 
 def _read(paths: Iterable[Path], unreadable: dict[Path, str]) -> list[hash_chain.RecordFile]:
@@ -158,25 +186,27 @@ def cluster_uids(drill: drill_record.DrillResult) -> frozenset[str]:
     return frozenset(str(facts["uid"]) for facts in existing if facts.get("uid"))
 
 
-def is_test_cluster(facts: Mapping[str, Any]) -> bool:
-    """Whether the ``cluster`` line of a record describes a cluster that k8sha created, or a copy."""
-    return bool(facts.get("made")) or facts.get("provider") in ("local", "kind", "twin")
-
-
 def on_test_cluster(drill: drill_record.DrillResult) -> bool:
     """Whether any cluster of the drill was a test cluster."""
     return any(map(is_test_cluster, drill.clusters.values()))
 
 
 def on_cluster_in_use(drill: drill_record.DrillResult) -> bool:
-    """Whether the drill ran only on clusters that k8sha did not create. A tabletop runs on none."""
+    """Whether the drill ran only on existing clusters that are not test clusters. A tabletop runs on none."""
     if drill.plan.type == "tabletop" or on_test_cluster(drill):
         return False
     return bool(cluster_uids(drill))
 
 
+def is_unlisted(drill: drill_record.DrillResult) -> bool:
+    """Whether a run proves nothing because its index lacks the digest of its record."""
+    return any(_UNLISTED in record.problems for record in drill.records)
+
+
 def remarks(drill: drill_record.DrillResult) -> list[str]:
     """Returns what qualifies the verdict of a run, such as ``aborted``."""
+    if is_unlisted(drill):
+        return ["not in the index"]
     if not drill.intact:
         return ["its record was changed"]
 

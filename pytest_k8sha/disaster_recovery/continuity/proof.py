@@ -14,6 +14,7 @@ from pytest_k8sha.disaster_recovery.continuity.history import (
     History,
     against,
     cluster_uids,
+    is_test_cluster,
     outcome,
 )
 from pytest_k8sha.disaster_recovery.continuity.improvements import Criteria, Improvement
@@ -208,14 +209,15 @@ def _by_check(criteria: Criteria, earliest: datetime, history: History) -> Proof
 
 
 def _provisioned(record: RecordFile, cluster: str) -> set[object]:
-    """Returns what a record says about who created a cluster: True for k8sha, False for an existing one."""
+    """Returns what a record says about a cluster: True for a test cluster, False for an existing one."""
     facts = [line["data"] for line in record.lines if line["kind"] == "cluster"]
-    return {data.get("made") for data in facts if data.get("name") == cluster and data.get("uid")}
+    described = [data for data in facts if data.get("name") == cluster and data.get("uid")]
+    return {is_test_cluster(data) or data.get("made") for data in described}
 
 
 def _results(history: History, check: str, cluster: str) -> Iterator[tuple[Line, RecordFile]]:
-    """Yields the results of a check on a cluster. A multi-cluster check counts for each cluster of its run. A cluster
-    that k8sha created does not count if an existing cluster has the same name."""
+    """Yields the results of a check on a cluster. A multi-cluster check counts for each cluster of its run. A test
+    cluster does not count if an existing cluster has the same name."""
     existing = any(False in _provisioned(record, cluster) for record in history.records)
     for record in history.records:
         if existing and True in _provisioned(record, cluster):

@@ -86,10 +86,15 @@ class Readiness:
             objective = run.objectives[name]
             return _WORST_FIRST.index(self.judged(run, name)), -(objective.hi or objective.lo or 0)
 
-        runs = [
-            run for run in self.current if name in run.objectives and run.plan.type != "tabletop"
-        ]
+        runs = [run for run in self.current if _measures(run, name)]
         return min(runs, key=rank, default=None)
+
+    @property
+    def configmap_run(self) -> DrillResult | None:
+        """The newest current run whose RPO is from writes of ConfigMaps, and so is not that of the service."""
+        runs = [run for run in self.current if run.intact and "rpo" in run.objectives]
+        others = [run for run in runs if not run.objectives["rpo"].is_of_service]
+        return max(others, key=lambda run: run.started, default=None)
 
     def worst(self, name: str) -> tuple[Verdict, Objective | None]:
         """Returns the worst current measurement of ``rto`` or ``rpo``. A changed record has none."""
@@ -102,7 +107,7 @@ class Readiness:
     def is_measured_in_use(self) -> bool:
         """Whether both objectives were measured on clusters in use."""
         runs = [run for run in self.current if run.intact and on_cluster_in_use(run)]
-        measured = {name for run in runs for name in run.objectives}
+        measured = {name for run in runs for name in run.objectives if _measures(run, name)}
         return measured >= {"rto", "rpo"}
 
     @property
@@ -117,6 +122,12 @@ class Readiness:
         if verdicts == {Verdict.PASSED}:
             return Verdict.PASSED
         return Verdict.INCONCLUSIVE
+
+
+def _measures(run: DrillResult, name: str) -> bool:
+    """Whether a run measures this objective of its service."""
+    objective = run.objectives.get(name)
+    return objective is not None and objective.is_of_service and run.plan.type != "tabletop"
 
 
 def _may_have_failed(run: DrillResult) -> bool:

@@ -21,7 +21,10 @@ class PlannedDrill(Entry):
     """A drill of the calendar."""
 
     name: str = Field(description="what the drill is called")
-    type: str = Field(default="", description="functional, tabletop, comprehensive, full-scale …")
+    type: str = Field(
+        default="",
+        description="functional, tabletop, comprehensive, full-scale …; a tabletop counts only for `tabletop`",
+    )
     date: Date = Field(description="the day, as 2024-01-31")
     duration: Length | None = Field(default=None, description="how long it takes")
     participants: list[str] = Field(default_factory=list, description="teams and people")

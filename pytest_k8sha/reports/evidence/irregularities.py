@@ -3,43 +3,37 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.continuity.history import outcome
+from pytest_k8sha.disaster_recovery.continuity.cluster_facts import nodes_of
+from pytest_k8sha.disaster_recovery.continuity.history import is_unlisted, outcome
 from pytest_k8sha.disaster_recovery.continuity.period import Period
 from pytest_k8sha.reports.continuity import objective_text
 from pytest_k8sha.reports.drill import DrillReport
+from pytest_k8sha.reports.evidence import index_irregularities, plan_changes
+from pytest_k8sha.reports.evidence.irregularity import Irregularity as Irregularity
+from pytest_k8sha.reports.evidence.irregularity import days_text
 from pytest_k8sha.reports.labels import listed, plural
 
 if TYPE_CHECKING:
+    from datetime import date
+
     from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
     from pytest_k8sha.disaster_recovery.continuity.readiness import Readiness
     from pytest_k8sha.reports.evidence.period_summary import Summary
 
 
-@dataclass(frozen=True)
-class Irregularity:
-    """``section`` is the part of the summary with the details, and ``runs`` are the drills that show it."""
-
-    kind: str
-    text: str
-    section: str
-    runs: tuple[DrillResult, ...] = ()
-
-    def __str__(self) -> str:
-        return f"{self.kind}: {self.text}"
-
-
 def of(summary: Summary, attachments: Mapping[str, str]) -> list[Irregularity]:
     """Returns the irregularities of a period. ``attachments`` has the damaged ones, with the reason."""
-    found = [*_damaged_records(summary), *_schedule(summary), *_runs(summary), *_nights(summary)]
+    found = [*index_irregularities.of(summary), *_damaged_records(summary)]
+    found += [*plan_changes.of(summary), *_schedule(summary)]
+    found += [*_runs(summary), *_simulated_drills(summary), *_nights(summary)]
     found += _expired_exceptions(summary)
     for service in summary.services:
         found += _long_incidents(summary, service)
-        found += _changed_objectives(service)
+        found += _changed_objectives(summary, service)
     for name, reason in attachments.items():
         found.append(Irregularity("Damaged attachment", f"{name}: {reason}.", "F"))
     return found
@@ -48,15 +42,22 @@ def of(summary: Summary, attachments: Mapping[str, str]) -> list[Irregularity]:
 def _damaged_records(summary: Summary) -> Iterator[Irregularity]:
     runs = {record.path: run for run in summary.cited_runs for record in run.records}
     of_nights = {path for night in summary.nights.runs for path in night.paths}
+    of_index = summary.binder.history.index.missing
     for path, reason in summary.damaged.items():
         run = runs.get(path)
+        if path in of_index or (run and is_unlisted(run)):
+            continue  # those are among the irregularities of the index
+
         if run:
             text = (
                 f"The record of {run.plan.name} of {run.started.date()} was changed after it was written. "
                 "Its result does not count."
             )
+            entry = summary.binder.history.index.listed.get(path)
+            if entry and entry.end and entry.end.verdict == Verdict.FAILED:
+                text += " The index says that it failed."
             yield Irregularity("Damaged record", text, "F", (run,))
-        elif path not in of_nights:  # those are listed as nights that were not checked
+        elif path not in of_nights:  # those are listed with their nights
             kind = "Damaged record" if path.exists() else "Missing record"
             yield Irregularity(kind, f"{path.parent.name}/{path.name}: {reason}.", "F")
 
@@ -83,23 +84,46 @@ def _schedule(summary: Summary) -> Iterator[Irregularity]:
 
 
 def _runs(summary: Summary) -> Iterator[Irregularity]:
+    planned = {run.id for drill in summary.scheduled for run in drill.occurrence.runs}
     for run in summary.runs:
         if not run.intact:
             continue
 
         if run.verdict is not Verdict.PASSED:
             yield _not_passed(summary, run)
-        elif run.plan.type == "tabletop":
-            findings = plural(len(run.end.findings), "finding")
-            text = f"{run.plan.name} of {run.started.date()} was a discussion: no RTO or RPO measured, {findings}."
+        elif run.resumed:
+            text = f"{run.plan.name} of {run.started.date()} was killed, and passed when it was resumed."
+            yield Irregularity("Abandoned drill", text, "C", (run,))
+        elif run.plan.type == "tabletop" and run.id not in planned:
+            text = (
+                f"{run.plan.name} of {run.started.date()} was a discussion that the calendar does not plan "
+                "as a tabletop, so it counts for no planned drill."
+            )
             if run.recorded_afterwards:
                 text += f" It was recorded afterwards, on {run.recorded_afterwards.date()}."
             yield Irregularity("Tabletop", text, "C", (run,))
 
 
+def _simulated_drills(summary: Summary) -> Iterator[Irregularity]:
+    """Yields one irregularity for all runs of a drill on simulated nodes."""
+    pairs = []
+    for run in summary.runs:
+        nodes = set(map(nodes_of, run.clusters.values()))
+        if run.intact and nodes & {"simulated", "mixed"}:
+            pairs.append(((run.plan.name, "simulated" in nodes), run))
+
+    for (name, has_only_simulated), runs in grouped(pairs).items():
+        where = "simulated nodes" if has_only_simulated else "a cluster with some simulated nodes"
+        text = f"{name} ran on {where}, where no container runs: {plural(len(runs), 'run')}."
+        yield Irregularity("Simulated drill", text, "C", tuple(runs[-3:]))
+
+
 def _not_passed(summary: Summary, run: DrillResult) -> Irregularity:
     """Describes a run that did not pass, and whether later runs closed all of its findings."""
     kind = "Failed drill" if run.verdict is Verdict.FAILED else "Inconclusive drill"
+    if run.verdict is not Verdict.FAILED and run.end.status in {"crashed", "recovered"}:
+        kind = "Abandoned drill"
+
     text = f"{run.plan.name} {outcome(run)}{_missed_objectives(run)}."
     weaknesses = [entry for entry in summary.weaknesses if run in entry.found_by]
     if not weaknesses:
@@ -128,13 +152,16 @@ def _missed_objectives(run: DrillResult) -> str:
 
 def _expired_exceptions(summary: Summary) -> Iterator[Irregularity]:
     """Yields the exceptions that ended while their findings still failed."""
-    for exception in summary.nights.exceptions.values():
+    nights = summary.nights
+    for exception in [*nights.unchained_exceptions.values(), *nights.exceptions.values()]:
         days = exception.unfixed_on
         if days:
             text = (
                 f"{listed(sorted(exception.unfixed), 2)} still failed on {plural(len(days), 'night')} "
                 f"after the exception expired or was removed: {Period(min(days), max(days))}."
             )
+            if exception not in nights.exceptions.values():
+                text += " That is from reports without a hash chain."
             yield Irregularity("Expired exception", text, "E")
 
 
@@ -145,7 +172,8 @@ def _nights(summary: Summary) -> Iterator[Irregularity]:
             "Nights not checked", "No nightly run of this period was found in the records.", "E"
         )
 
-    by_cause = grouped(((gap.cluster, gap.state), gap) for gap in nights.gaps)
+    other_gaps = [gap for gap in nights.gaps if gap.state not in index_irregularities.NIGHT_STATES]
+    by_cause = grouped(((gap.cluster, gap.state), gap) for gap in other_gaps)
     for (cluster, state), gaps in by_cause.items():
         count = plural(sum(len(gap.period.days) for gap in gaps), "night")
         dates = listed([str(gap.period) for gap in gaps])
@@ -158,6 +186,18 @@ def _nights(summary: Summary) -> Iterator[Irregularity]:
         count = plural(nights.partly_checked, "checked night")
         text = f"On {count}, some checks were inconclusive, or covered only some namespaces."
         yield Irregularity("Incomplete checks", text, "E")
+
+    narrowed = [run for run in nights.checked_runs if run.left_out]
+    if narrowed:
+        counts = {run.left_out for run in narrowed}
+        most = ("up to " if len(counts) > 1 else "") + plural(max(counts), "check")
+        text = f"The selection left out {most}: {days_text(run.day for run in narrowed)}."
+        yield Irregularity("Incomplete checks", text, "E")
+
+    simulated = grouped((run.cluster, run.day) for run in nights.runs if run.is_simulated)
+    for cluster, days in simulated.items():
+        text = f"The nodes of {cluster} were simulated, so no container ran: {days_text(days)}."
+        yield Irregularity("Simulated nights", text, "E")
 
 
 def _long_incidents(summary: Summary, entry: Readiness) -> Iterator[Irregularity]:
@@ -174,21 +214,27 @@ def _long_incidents(summary: Summary, entry: Readiness) -> Iterator[Irregularity
             yield Irregularity("Incident", text, "A")
 
 
-def _changed_objectives(entry: Readiness) -> Iterator[Irregularity]:
+def _changed_objectives(summary: Summary, entry: Readiness) -> Iterator[Irregularity]:
     """Yields each objective that the BIA had at the time of a drill, and no longer has."""
     for name in ("rto", "rpo"):
         current = getattr(entry.service, name)
-        last_runs = {}
+
+        # By limit: the last day on which it applied, and the run that was measured against it.
+        limits: dict[float, tuple[date, tuple[DrillResult, ...]]] = {}
+        for day, noted in summary.plan_snapshots:
+            for service in noted.services:
+                if service.name == entry.service.name:
+                    limits[getattr(service, name)] = day, ()
         for run in entry.runs:
             objective = run.objectives.get(name)
             if run.intact and objective and objective.bia_limit is not None:
-                last_runs[objective.bia_limit] = run
-        last_runs.pop(current, None)
+                limits[objective.bia_limit] = run.started.date(), (run,)
+        limits.pop(current, None)
 
-        for limit, run in last_runs.items():
+        for limit, (day, runs) in limits.items():
             direction = "relaxed" if current > limit else "tightened"
             text = (
-                f"The {name.upper()} of {entry.service.name} was {objective_text(limit)} on {run.started.date()}, "
+                f"The {name.upper()} of {entry.service.name} was {objective_text(limit)} on {day}, "
                 f"and has since been {direction} to {objective_text(current)}."
             )
-            yield Irregularity("Changed objective", text, "C", (run,))
+            yield Irregularity("Changed objective", text, "C", runs)

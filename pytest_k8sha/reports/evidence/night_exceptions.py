@@ -1,21 +1,32 @@
-"""The exceptions that the nights applied, from their SARIF reports. The exceptions file has changed since."""
+"""The exceptions that the nights applied. The exceptions file has changed since.
+
+The index has them. For a night before the index, only its SARIF report does, which has no hash chain.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import fast_json, limits
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.disaster_recovery.continuity.index.entries import AcceptedFinding, ExceptionEntry
 
 if TYPE_CHECKING:
     from datetime import date
 
+    from pytest_k8sha.reports.findings import Offender
+
+SARIF = "findings.sarif"
+"""The report of a night that has its failed findings, and marks the accepted ones."""
+
 
 @dataclass
 class AppliedException:
-    """An exception as the reports of the nights state it. ``reports`` has one of them for each day."""
+    """An exception as the nights state it. ``reports`` has the path of a SARIF report for each day."""
 
     justification: str
     findings: set[str] = field(default_factory=set)
@@ -25,51 +36,66 @@ class AppliedException:
     unfixed_on: set[date] = field(default_factory=set)
 
 
-class _Finding(NamedTuple):
-    id: str
-    name: str
-    justification: str
+def finding_name(finding: Offender) -> str:
+    """Returns a name such as ``prod/Deployment shop/web (AVL-WRK-001)``."""
+    return f"{finding.cluster or 'fleet'}/{finding.name or finding.check} ({finding.check})"
 
 
 class ExceptionLog:
-    """Follows the exceptions through the reports of nights, which must be read oldest first."""
+    """Follows the exceptions through nights, which must be added oldest first."""
 
     def __init__(self) -> None:
         self.applied: dict[str, AppliedException] = {}
         """By justification."""
-        self._last_by_finding: dict[str, AppliedException] = {}
+        self._last_by_finding: dict[str, tuple[AppliedException, str]] = {}
 
-    def read(self, path: Path, day: date) -> set[str] | None:
-        """Adds a report, and returns the ids of its accepted findings. None if it is missing or unreadable."""
-        try:
-            findings = _findings(path)
-        except (OSError, UsageError, ValueError, LookupError, TypeError):
-            return None
-
+    def add(
+        self, entries: Sequence[ExceptionEntry], failed: Iterable[str], report: Path, day: date
+    ) -> set[str]:
+        """Adds a night with the ids of its failed findings, and returns those of the accepted ones."""
         accepted = set()
-        for id_, name, justification in findings:
-            if justification:
-                exception = self.applied.setdefault(justification, AppliedException(justification))
-                exception.findings.add(name)
-                exception.reports[day] = path
-                self._last_by_finding[id_] = exception
-                accepted.add(id_)
+        for entry in entries:
+            text = entry.justification
+            exception = self.applied.setdefault(text, AppliedException(text))
+            exception.reports[day] = report
+            for finding in entry.findings:
+                exception.findings.add(finding.name)
+                self._last_by_finding[finding.id] = exception, finding.name
+                accepted.add(finding.id)
 
-        for id_, name, _ in findings:
-            ended = self._last_by_finding.get(id_)
-            if ended and id_ not in accepted:
-                ended.unfixed.add(name)
-                ended.unfixed_on.add(day)
+        unaccepted = set(failed) - accepted
+        for id_ in self._last_by_finding.keys() & unaccepted:
+            ended, name = self._last_by_finding[id_]
+            ended.unfixed.add(name)
+            ended.unfixed_on.add(day)
         return accepted
 
+    def read(self, path: Path, day: date) -> set[str] | None:
+        """Like `add`, from a SARIF report. Returns None if it is missing or unreadable."""
+        try:
+            entries, failed = _read_sarif(path)
+        except (OSError, UsageError, ValueError, LookupError, TypeError):
+            return None
+        return self.add(entries, failed, path, day)
 
-def _findings(path: Path) -> list[_Finding]:
-    """Returns the failed findings in a SARIF file. Only an accepted one has a justification."""
+
+def _read_sarif(path: Path) -> tuple[list[ExceptionEntry], set[str]]:
+    """Returns the exceptions in a SARIF file, and the ids of its failed findings."""
     log = fast_json.loads(limits.read_bytes(path))
-    findings = []
+    failed = set()
+    accepted = []
     for result in log["runs"][0]["results"]:
         id_ = str(result["partialFingerprints"]["k8shaFinding/v1"])
-        subject = result["locations"][0]["logicalLocations"][0]["fullyQualifiedName"]
+        failed.add(id_)
+
         justification = "; ".join(entry["justification"] for entry in result["suppressions"])
-        findings.append(_Finding(id_, f"{subject} ({result['ruleId']})", justification))
-    return findings
+        if justification:
+            subject = result["locations"][0]["logicalLocations"][0]["fullyQualifiedName"]
+            name = f"{subject} ({result['ruleId']})"
+            accepted.append((justification, AcceptedFinding(id=id_, name=name)))
+
+    entries = [
+        ExceptionEntry(justification=justification, findings=tuple(findings))
+        for justification, findings in grouped(accepted).items()
+    ]
+    return entries, failed

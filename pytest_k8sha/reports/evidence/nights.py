@@ -3,25 +3,30 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, date, datetime
 from functools import cached_property
+from hashlib import sha256
 from itertools import groupby, islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
+from pytest_k8sha.core import limits
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.runtime import garbage_collection
 from pytest_k8sha.core.safety import hash_chain
-from pytest_k8sha.disaster_recovery.continuity.history import is_test_cluster
+from pytest_k8sha.disaster_recovery.continuity.cluster_facts import is_test_cluster, nodes_of
+from pytest_k8sha.disaster_recovery.continuity.index import entries
+from pytest_k8sha.disaster_recovery.continuity.index.drills import GONE, REPLACED
 from pytest_k8sha.disaster_recovery.continuity.period import Period
 from pytest_k8sha.reports import threshold
 from pytest_k8sha.reports.evidence.night_coverage import Category, category
-from pytest_k8sha.reports.evidence.night_exceptions import AppliedException, ExceptionLog
+from pytest_k8sha.reports.evidence.night_exceptions import SARIF, AppliedException, ExceptionLog
 from pytest_k8sha.reports.fields import moment
+from pytest_k8sha.reports.findings import offenders
 from pytest_k8sha.reports.history.suggestions import as_problems
 from pytest_k8sha.reports.history.tracker import Case, Tracker
 from pytest_k8sha.reports.merge import merge
@@ -29,14 +34,21 @@ from pytest_k8sha.reports.model import Digest, severity_rank
 from pytest_k8sha.reports.not_checked import prerequisites
 
 if TYPE_CHECKING:
+    from pytest_k8sha.disaster_recovery.continuity.index.reader import Index, IndexedRun
     from pytest_k8sha.reports.model import ReportModel, Totals
-
-SARIF = "findings.sarif"
-"""The report of a night that says which findings were accepted. Records do not contain exceptions."""
 
 _DECIDING_FIELDS = {
     "run.start": ("clusters", "namespaces", "teams", "tool_version"),
-    "cluster": ("name", "uid", "source_uid", "made", "provider", "problem", "unjudged"),
+    "cluster": (
+        "name",
+        "uid",
+        "source_uid",
+        "made",
+        "provider",
+        "problem",
+        "unjudged",
+        "capabilities",
+    ),
     "result": ("nodeid", "verdict", "subjects", "unfinished", "reason_code", "cause", "left_out"),
     "run.end": ("interrupted", "other_failures"),
 }
@@ -44,7 +56,14 @@ _DECIDING_FIELDS = {
 _FINDING_FIELDS = ("subject", "verdict", "code", "suggestion", "purpose")
 
 State = Literal[
-    "checked", "incomplete run", "damaged record", "only on a test cluster", "no record"
+    "checked",
+    "incomplete run",
+    "abandoned run",
+    "damaged record",
+    "missing record",
+    "deleted by retention",
+    "only on a test cluster",
+    "no record",
 ]
 
 
@@ -70,6 +89,24 @@ class NightlyRun:
     """Whether a check left a subject without a verdict."""
     filter_notice: str = ""
     digests: list[Digest] = field(default_factory=list)
+    failed: frozenset[str] = frozenset()
+    """The ids of its failed findings."""
+    uid: str = ""
+    is_simulated: bool = False
+    listed: IndexedRun | None = None
+    """What the index of its store says. None for a night before the index."""
+    lacks_index: bool = False
+    """Whether its record belongs to an index that its store does not have."""
+
+    @property
+    def end(self) -> entries.RunEnd | None:
+        return self.listed.end if self.listed else None
+
+    @property
+    def left_out(self) -> int:
+        """How many checks of a full night it did not select."""
+        clusters = self.end.clusters if self.end else ()
+        return sum(len(entry.left_out) for entry in clusters if entry.name == self.cluster)
 
     @property
     def day(self) -> date:
@@ -107,14 +144,25 @@ class Nights:
     oldest_stored: date = date.max
     problems: list[Case] = field(default_factory=list)
     exceptions: dict[str, AppliedException] = field(default_factory=dict)
+    """Those in the index."""
+    unchained_exceptions: dict[str, AppliedException] = field(default_factory=dict, kw_only=True)
+    """Those of the other nights. Their reports have no hash chain, so they accept no problem."""
     unknown_exceptions: set[date] = field(default_factory=set)
-    """The checked nights whose report is missing or unreadable."""
+    """The other nights whose report is missing or unreadable."""
     damaged: dict[Path, str] = field(default_factory=dict)
+    damaged_reports: set[Path] = field(default_factory=set, kw_only=True)
+    unlisted: dict[Path, bool] = field(default_factory=dict, kw_only=True)
+    """The records that the index of their store does not list, and whether each is the copy of a listed one."""
     check_titles: dict[str, str] = field(default_factory=dict)
 
     @property
     def checked_runs(self) -> list[NightlyRun]:
         return [run for run in self.runs if run.state == "checked"]
+
+    @property
+    def unindexed_days(self) -> set[date]:
+        """The days of the checked nights that no index lists."""
+        return {run.day for run in self.checked_runs if not run.listed}
 
     @cached_property
     def last_checked(self) -> dict[str, NightlyRun]:
@@ -202,19 +250,22 @@ def _folder_time(folder: Path) -> datetime | None:
     return None
 
 
-def load(stores: Iterable[Path], period: Period, today: date) -> Nights:
+def load(
+    stores: Iterable[Path], period: Period, today: date, indexes: Sequence[Index] = ()
+) -> Nights:
     """Reads the nights of a period from the folders of stores, with one record in memory at a time."""
-    nights = Nights(period.until(today).days)
-    unread = []
-    for (folder, cluster), paths in _records(stores).items():
-        started = _start(paths[0]) or _folder_time(folder)
-        if started is None:
-            nights.damaged[paths[0]] = "it cannot be read, so its date is unknown"
-            continue
+    elapsed = period.until(today)
+    nights = Nights(elapsed.days)
 
-        nights.oldest_stored = min(nights.oldest_stored, started.date())
-        if started.date() in period.until(today):
-            unread.append(NightlyRun(cluster, started, paths))
+    index_of = {index.store.resolve(): index for index in indexes}
+    # An index still lists the nights if their folder is gone.
+    folders = {store.resolve(): store for store in [*stores, *(index.store for index in indexes)]}
+    stored = []
+    for resolved, store in folders.items():
+        stored += _runs_of_store(store, index_of.get(resolved), nights, elapsed)
+
+    nights.oldest_stored = min((run.day for run in stored), default=date.max)
+    unread = [run for run in stored if run.day in elapsed]
     unread.sort(key=lambda run: run.started)
 
     # Tonight's run may still be to come.
@@ -233,14 +284,65 @@ def load(stores: Iterable[Path], period: Period, today: date) -> Nights:
     return nights
 
 
-def _records(stores: Iterable[Path]) -> Mapping[tuple[Path, str], list[Path]]:
-    """Returns the records by night and cluster. A lost cluster has a second record, which says why."""
+def _runs_of_store(
+    store: Path, index: Index | None, nights: Nights, period: Period
+) -> list[NightlyRun]:
+    """Returns the unread runs of all days: those that the index lists, and those before it."""
+    runs = list(_listed_runs(index)) if index else []
+    listed = {path for run in runs for path in run.paths}
+    others = [path for path in store.glob("nights/*/record-*.jsonl") if path not in listed]
+
+    for (folder, cluster), paths in _by_run(sorted(others)).items():
+        started = _start(paths[0]) or _folder_time(folder)
+        if index and folder not in index.earlier:
+            if started is None or started.date() in period:
+                nights.unlisted |= {path: _is_copy(path, index) for path in paths}
+        elif started is None:
+            nights.damaged[paths[0]] = "it cannot be read, so its date is unknown"
+        else:
+            runs.append(NightlyRun(cluster, started, paths))
+    return runs
+
+
+def _by_run(paths: Iterable[Path]) -> Mapping[tuple[Path, str], list[Path]]:
+    """Groups records by night and cluster. A lost cluster has a second record, which says why."""
     pairs = []
-    for store in stores:
-        for path in sorted(store.glob("nights/*/record-*.jsonl")):
-            cluster = path.stem.removeprefix("record-").removesuffix(".lost")
-            pairs.append(((path.parent, cluster), path))
+    for path in paths:
+        cluster = path.stem.removeprefix("record-").removesuffix(".lost")
+        pairs.append(((path.parent, cluster), path))
     return grouped(pairs)
+
+
+def _listed_runs(index: Index) -> Iterator[NightlyRun]:
+    """Yields a run for each cluster of each night. One that needs no reading already has its state."""
+    for listed in index.runs:
+        if listed.is_drill:
+            continue
+
+        if listed.end:
+            paths = [listed.folder / record.file for record in listed.end.records]
+        else:
+            expected = {listed.folder / f"record-{name}.jsonl" for name in listed.clusters}
+            paths = sorted(expected.union(listed.folder.glob("record-*.jsonl")))
+
+        for (_, cluster), own in _by_run(paths).items():
+            run = NightlyRun(cluster, listed.started, own, listed=listed)
+            if listed.end is None:
+                run.state = "abandoned run"
+                run.reason = "it started, and the index does not have its end"
+            elif listed.folder in index.deleted and not all(path.exists() for path in own):
+                run.state = "deleted by retention"
+                run.reason = "the store keeps too few nights for this period"
+            yield run
+
+
+def _is_copy(path: Path, index: Index) -> bool:
+    """Whether the index lists a record with the same head."""
+    with suppress(UsageError):
+        head = hash_chain.read(path).head
+        ends = (run.end for run in index.runs if run.end)
+        return any(record.head == head for end in ends for record in end.records)
+    return False
 
 
 def _start(path: Path) -> datetime | None:
@@ -268,15 +370,24 @@ class _ClusterReader:
     @garbage_collection.paused()
     def read(self, run: NightlyRun) -> NightlyRun:
         """Returns the run with its results."""
+        if run.state != "checked":
+            return run
+
         records = _read_records(run, self._nights.damaged)
         if not records:
             return run
+        run.lacks_index = not run.listed and any(map(entries.was_indexed, records))
 
         # Loading results and grouping them into problems is slow, and most nights are like the one before.
         outcomes = _outcomes(records)
         if self._previous and outcomes == self._outcomes:
             return replace(
-                self._previous, started=run.started, paths=run.paths, digests=run.digests
+                self._previous,
+                started=run.started,
+                paths=run.paths,
+                digests=run.digests,
+                listed=run.listed,
+                lacks_index=run.lacks_index,
             )
 
         model = merge(records)
@@ -328,8 +439,12 @@ def _read_records(run: NightlyRun, damaged: dict[Path, str]) -> list[hash_chain.
         try:
             record = hash_chain.read(path)
         except UsageError as error:
-            damaged[path] = error.problem
+            damaged[path] = error.problem if path.exists() else GONE
             continue
+
+        listed = run.end.records if run.end else ()
+        if any(entry.file == path.name and entry.head != record.head for entry in listed):
+            record.problems.append(REPLACED)
 
         if record.intact:
             records.append(record)
@@ -339,7 +454,8 @@ def _read_records(run: NightlyRun, damaged: dict[Path, str]) -> list[hash_chain.
 
     reasons = [damaged[path] for path in run.paths if path in damaged]
     if reasons:
-        run.state = "damaged record"
+        is_gone = not all(path.exists() for path in run.paths)
+        run.state = "missing record" if is_gone else "damaged record"
         run.reason = "; ".join(reasons)
         return []
     return records
@@ -354,6 +470,9 @@ def _evaluate(run: NightlyRun, model: ReportModel) -> None:
         return
 
     run.on_test_cluster = any(is_test_cluster(cluster.facts) for cluster in model.clusters)
+    run.is_simulated = any(nodes_of(cluster.facts) == "simulated" for cluster in model.clusters)
+    run.uid = next((uid for cluster in model.clusters for uid in cluster.uids), "")
+    run.failed = frozenset(finding.id for finding in offenders(model))
     run.totals = model.totals
     run.coverage = Counter(map(category, model.results))
     run.needs = prerequisites.summary(model)
@@ -371,23 +490,46 @@ def _outcomes(records: list[hash_chain.RecordFile]) -> list[object]:
             fields = _DECIDING_FIELDS.get(line["kind"], ())
             outcomes.append([line["kind"], *map(data.get, fields)])
 
-            for finding in data.get("findings") or ():
+            # The id of a failure without a cause code depends on its text.
+            findings = data.get("findings") or ()
+            if not findings and data.get("verdict") == "failed":
+                outcomes.append(data.get("reason"))
+
+            for finding in findings:
                 if finding.get("verdict") != "passed":
                     outcomes.append(list(map(finding.get, _FINDING_FIELDS)))
+                    if not finding.get("code"):
+                        outcomes.append(finding.get("seen"))
     return outcomes
 
 
 def _read_exceptions(nights: Nights) -> None:
     """Adds the exceptions that the checked nights applied. The clusters of a night share one report."""
-    log = ExceptionLog()
+    chained = ExceptionLog()
+    unchained = ExceptionLog()
     by_report = grouped((run.sarif, run) for run in nights.checked_runs)
     for path, runs in by_report.items():
         day = runs[-1].day
-        accepted = log.read(path, day)
-        if accepted is None:
-            nights.unknown_exceptions.add(day)
+        end = runs[-1].end
+        if end is None:
+            if unchained.read(path, day) is None:
+                nights.unknown_exceptions.add(day)
             continue
 
+        if _digest(path) != end.sarif_sha256:
+            nights.damaged_reports.add(path)
+
+        failed = [id_ for run in runs for id_ in run.failed]
+        accepted = chained.add(end.exceptions, failed, path, day)
         for run in runs:
             run.accepted = accepted
-    nights.exceptions = log.applied
+
+    nights.exceptions = chained.applied
+    nights.unchained_exceptions = unchained.applied
+
+
+def _digest(path: Path) -> str:
+    """Returns the SHA-256 of a file. Empty if it cannot be read."""
+    with suppress(OSError, UsageError):
+        return sha256(limits.read_bytes(path, limits.EVIDENCE_SIZE)).hexdigest()
+    return ""

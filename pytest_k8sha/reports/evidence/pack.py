@@ -19,7 +19,7 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.network import http_request
 from pytest_k8sha.reports import controls, copies, html, labels
 from pytest_k8sha.reports import drill as drill_report
-from pytest_k8sha.reports.evidence import archive, oscal, sources, timestamp
+from pytest_k8sha.reports.evidence import archive, oscal, pack_indexes, sources, timestamp
 from pytest_k8sha.reports.formats import pdf
 
 if TYPE_CHECKING:
@@ -117,6 +117,7 @@ def make(
         "records": [
             {"name": d.path.name, "head": d.head, "length": d.length} for d in model.digests
         ],
+        "indexes": [pack_indexes.described(inputs.index)] if inputs.index else [],
         "omitted": inputs.omitted,
         "withheld": dict(inputs.pseudonyms.counts) if inputs.pseudonyms else None,
     }
@@ -167,9 +168,11 @@ def sign_and_write(
         "packedWith": f"pytest-k8sha {__version__}",
     }
     # Each of the next files covers those before it, so their order matters.
-    files[archive.ENVELOPE] = key.attest(archive.digests(files), predicate)
+    digests = archive.digests(files)
+    files[archive.ENVELOPE] = key.attest(digests, predicate)
+    digests |= archive.digests({archive.ENVELOPE: files[archive.ENVELOPE]})
     files[archive.SUMS] = "".join(
-        f"{digest}  {name}\n" for name, digest in archive.digests(files).items()
+        f"{digest}  {name}\n" for name, digest in sorted(digests.items())
     ).encode()
     files[archive.SIGNATURE] = key.sign(files[archive.SUMS])
     if tsa:

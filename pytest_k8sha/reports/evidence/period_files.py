@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import limits
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.reports import drill as drill_report
-from pytest_k8sha.reports.evidence import archive, sources
+from pytest_k8sha.reports.evidence import archive, pack_indexes, sources
 from pytest_k8sha.reports.evidence.pack import oscal_files
 from pytest_k8sha.reports.merge import merge
 
@@ -35,16 +35,22 @@ class PeriodFiles:
         """The name of each drill's report, by the id of the run."""
         self.records: list[dict[str, object]] = []
         """The name, head and length of each intact record."""
+        self.indexes: list[dict[str, object]] = []
+        """The name, head and length of each index."""
         self.omitted: dict[str, str] = {}
         self.damaged_attachments: dict[str, str] = {}
         self._size = 0
 
         self._add_plan(summary)
+        for index in summary.indexes:
+            name = self._add(f"indexes/{_file_name(index.name)}.jsonl", index.content, index.store)
+            self.indexes.append(pack_indexes.described(index, name))
+
         for run in summary.cited_runs:
             if run.intact:
                 name = f"{summary.label(run)}-{run.started.date()}-{run.plan.name}"
                 self._add_drill(run, f"drills/{_file_name(name)}", mapping)
-        for path in summary.damaged:
+        for path in [*summary.damaged, *sorted(summary.nights.damaged_reports)]:
             self._add_damaged(path)
 
         self._add_nights(summary)
@@ -97,7 +103,7 @@ class PeriodFiles:
             self._add(f"{folder}/{name}", content)
 
     def _add_damaged(self, path: Path) -> None:
-        """Adds a damaged record as it was found, under a name that no command reads as a record."""
+        """Adds a damaged record or report as it was found, under a name that no command reads as a record."""
         name = f"damaged/{_file_name(f'{path.parent.name}-{path.name}')}.txt"
         try:
             content = limits.read_bytes(path)
@@ -108,8 +114,12 @@ class PeriodFiles:
     def _add_nights(self, summary: Summary) -> None:
         """Adds the records of the nights, and the reports with exceptions. If they do not fit, the oldest stay out."""
         with_exceptions: set[Path] = set()
-        for exception in summary.nights.exceptions.values():
+        nights = summary.nights
+        for exception in [*nights.exceptions.values(), *nights.unchained_exceptions.values()]:
             with_exceptions.update(exception.reports.values())
+        with_exceptions = {
+            path for path in with_exceptions - nights.damaged_reports if path.is_file()
+        }
 
         too_large = set()
         for run in reversed(summary.nights.runs):

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.redact import Redactor
-from pytest_k8sha.disaster_recovery.continuity import history
+from pytest_k8sha.disaster_recovery.continuity import cluster_facts, history
 from pytest_k8sha.reports import html
 from pytest_k8sha.reports.comparison import drill_changes
 from pytest_k8sha.reports.continuity import objective_text, unbroken_dates
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.reports.evidence.period_summary import Summary
     from pytest_k8sha.reports.evidence.signing import SigningKey
 
-_FIRST_PAGE_LINES = 16
+_FIRST_PAGE_LINES = 12
 """How many lines of irregularities fit on the first page."""
 _LINE_LENGTH = 85
 
@@ -116,6 +116,7 @@ def _shortfalls(summary: Summary) -> list[tuple[int, str, str]]:
         (weaknesses, "weakness not closed", "weaknesses not closed"),
         (problems["open"], "open problem from nightly checks", "open problems from nightly checks"),
         (problems["accepted"], "accepted problem", "accepted problems"),
+        (sum(summary.unindexed), "run in no index", "runs in no index"),
     ]
 
 
@@ -123,7 +124,8 @@ def _tone(summary: Summary, found: list[Irregularity]) -> Verdict:
     """Returns the verdict whose colour the headline has."""
     has_failed = any(entry.verdict is Verdict.FAILED for entry in summary.services)
     has_missed = any(drill.status == "missed" for drill in summary.scheduled)
-    if has_failed or has_missed or summary.damaged or summary.restores.still_failing:
+    has_damage = summary.damaged or any(index.problems for index in summary.indexes)
+    if has_failed or has_missed or has_damage or summary.restores.still_failing:
         return Verdict.FAILED
 
     has_shortfall = any(count for count, _, _ in _shortfalls(summary))
@@ -162,10 +164,13 @@ def _environment(run: DrillResult) -> str:
 
     clusters = []
     for name, facts in run.clusters.items():
-        if facts.get("provider") == "local":
+        nodes = cluster_facts.nodes_of(facts)
+        if nodes == "simulated":
             clusters.append(f"{name} (test cluster, simulated nodes)")
         elif history.is_test_cluster(facts):
             clusters.append(f"{name} (test cluster)")
+        elif nodes == "mixed":
+            clusters.append(f"{name} (in use, some simulated nodes)")
         elif facts.get("made") is False:
             clusters.append(f"{name} (in use)")
         else:
@@ -184,18 +189,24 @@ def _evidence_by_control(summary: Summary, mapping: ControlMapping) -> dict[str,
 def _predicate(
     summary: Summary, contents: PeriodFiles, found: list[Irregularity]
 ) -> dict[str, Any]:
-    """Returns what the Statement attests: the figures of the first page, and the head of each record."""
+    """Returns what the Statement attests: the figures of the first page, and the head of each record and index."""
     damaged = dict(contents.damaged_attachments)
     for path, reason in summary.damaged.items():
         damaged[contents.names.get(path, str(path))] = reason
+    for path in sorted(summary.nights.damaged_reports):
+        damaged[contents.names.get(path, str(path))] = "it is not the report that the index lists"
+    for index in summary.indexes:
+        if index.problems:
+            damaged[contents.names[index.store]] = index.problems[0]
 
     sentences = [
         f"Evidence for {summary.period}. {_headline(summary, found)}.",
         summary.services_answer,
         summary.schedule_answer,
-        summary.restores.answer,
+        summary.restores_answer,
         summary.nights_answer,
         summary.coverage_answer,
+        summary.index_answer,
     ]
     return {
         "summary": " ".join(filter(None, sentences)),
@@ -211,6 +222,7 @@ def _predicate(
         "irregularities": [Redactor().text(str(entry)) for entry in found],
         "restores": [asdict(restore) for restore in summary.restores.rows],
         "records": contents.records,
+        "indexes": contents.indexes,
         "damaged": damaged,
         "omitted": contents.omitted,
         "withheld": None,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -59,15 +59,17 @@ class PeriodRestores:
         return f"{plural(len(self.records), 'real restore')} of data{on_test}: {', '.join(parts)}."
 
 
-def load(sources: Iterable[Path], period: Period) -> PeriodRestores:
-    """Reads records, and those at any depth below folders."""
+def load(
+    sources: Iterable[Path], period: Period, untrusted: Collection[Path] = ()
+) -> PeriodRestores:
+    """Reads records, and those at any depth below folders, except the ``untrusted`` ones."""
     paths: set[Path] = set()
     for source in sources:
         paths.update(source.rglob("record*.jsonl") if source.is_dir() else [source])
 
     found = PeriodRestores()
     seen_runs: set[str] = set()
-    for path in sorted(paths):
+    for path in sorted(paths.difference(untrusted)):
         try:
             if not any(_is_in(period, restore) for restore in restores_in(path)):
                 continue

@@ -12,9 +12,10 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.continuity import history, readiness
 from pytest_k8sha.reports.continuity import Binder, schedule_headline, services_headline
-from pytest_k8sha.reports.evidence import nights, period_restores
+from pytest_k8sha.reports.evidence import nights, period_restores, service_data
 from pytest_k8sha.reports.evidence.night_coverage import describe
 from pytest_k8sha.reports.labels import listed, plural
+from pytest_k8sha.reports.merge import merge_files
 from pytest_k8sha.reports.model import WORST_FIRST
 
 if TYPE_CHECKING:
@@ -23,8 +24,10 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.safety.hash_chain import RecordFile
     from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
     from pytest_k8sha.disaster_recovery.continuity.files import Files
+    from pytest_k8sha.disaster_recovery.continuity.index.entries import PlanSnapshot
     from pytest_k8sha.disaster_recovery.continuity.period import Period
     from pytest_k8sha.disaster_recovery.continuity.weaknesses import Weakness
+    from pytest_k8sha.reports.recovery.table import RecoveryTable
 
 
 class Summary:
@@ -46,6 +49,7 @@ class Summary:
 
         self.runs = [run for run in binder.history.drills if run.started.date() in period]
         self.scheduled = binder.scheduled
+        self.indexes = binder.history.index.indexes
 
         # Only the runs of the period count, although the plan accepts earlier ones.
         self.services = readiness.of(binder.files, self.runs, self.day)
@@ -70,6 +74,34 @@ class Summary:
 
         by_id = {run.id: run for run in runs}
         return sorted(by_id.values(), key=lambda run: run.started)
+
+    @cached_property
+    def plan_snapshots(self) -> list[tuple[date, PlanSnapshot]]:
+        """What the continuity files said at the start of each drill of the period, oldest first."""
+        found = []
+        for index in self.indexes:
+            for run in index.runs:
+                day = run.started.date()
+                if day in self.period:
+                    found += [(day, start.plan) for start in run.starts if start.plan]
+        return sorted(found, key=lambda pair: pair[0])
+
+    @cached_property
+    def unindexed(self) -> tuple[int, int]:
+        """How many drills and nights count although no index lists them, as those of earlier releases."""
+        listed = self.binder.history.index.listed
+        drills = [run for run in self.runs if run.intact and run.ended]
+        unlisted = [run for run in drills if run.records[-1].path not in listed]
+        return len(unlisted), len(self.nights.unindexed_days)
+
+    @cached_property
+    def recovery(self) -> RecoveryTable:
+        """The recovery points of all clusters, each on its last checked night."""
+        models = [merge_files(run.paths) for run in self.nights.last_checked.values()]
+        return service_data.of_clusters(models, self.restores.rows)
+
+    def data_of(self, service: readiness.Readiness) -> service_data.ServiceData:
+        return service_data.of_service(service, self.recovery, self.restores.rows)
 
     def label(self, run: DrillResult) -> str:
         """Returns the short name by which the pages refer to a run, such as ``D3``."""
@@ -96,13 +128,50 @@ class Summary:
         """The damaged and missing records that may belong to the period, with the reason."""
         damaged = self.binder.history.damaged
         for record in self.binder.history.records:
+            # The times in a replaced record can be false.
+            listed_run = self.binder.history.index.listed.get(record.path)
             latest = max(line["time"] for line in record.lines)
-            if latest[:10] < str(self.period.first):
+            if str(listed_run.day if listed_run else latest)[:10] < str(self.period.first):
                 damaged.pop(record.path, None)
+
+        for path, listed_run in self.binder.history.index.missing.items():
+            if listed_run.day < self.period.first:
+                damaged.pop(path, None)
 
         for run in self.cited_runs:
             damaged |= history.History(run.records).damaged
         return self.restores.damaged | damaged | self.nights.damaged
+
+    @property
+    def index_answer(self) -> str:
+        """Says from which day a deleted run would show, and which runs that does not cover."""
+        first_days: dict[str, date] = {}
+        for index in self.indexes:
+            for run in index.runs:
+                subject = "drills" if run.is_drill else "nights"
+                day = run.started.date()
+                first_days[subject] = min(day, first_days.get(subject, day))
+
+        parts = [f"{subject} since {day}" for subject, day in sorted(first_days.items())]
+        text = "No index of runs was found."
+        if parts:
+            text = f"A hash-chained index lists the {' and the '.join(parts)}."
+
+        drills, days = self.unindexed
+        counts = [plural(drills, "drill")] if drills else []
+        counts += [plural(days, "night")] if days else []
+        if counts:
+            text += f" In no index: {' and '.join(counts)}; a run that was deleted among them would not show."
+        return text
+
+    @property
+    def restores_answer(self) -> str:
+        listed = self.binder.history.index.listed
+        records = self.restores.records.values()
+        unindexed = sum(record.path not in listed for record in records)
+        if not unindexed:
+            return self.restores.answer
+        return f"{self.restores.answer} {unindexed} of them from runs that no index lists."
 
     @property
     def services_answer(self) -> str:
@@ -192,7 +261,16 @@ class Summary:
 def _result(run: DrillResult) -> str:
     """Returns the words that follow a number of such runs."""
     label = history.result_label(run)
+    if label == "held" and run.recorded_afterwards:
+        return "held as a tabletop and recorded afterwards"
+    if history.is_unlisted(run):
+        return "not in the index"
     return {"not proved": "with a damaged record", "held": "held as a tabletop"}.get(label, label)
+
+
+def _is_not_as_listed(record: RecordFile) -> bool:
+    """Whether the index contradicts a record whose own hash chain is intact."""
+    return any(problem.kind in {"anchor", "unlisted"} for problem in record.problems)
 
 
 def load(period: Period, files: Files, folders: Sequence[Path], today: date) -> Summary:
@@ -209,11 +287,20 @@ def load(period: Period, files: Files, folders: Sequence[Path], today: date) -> 
         for path in sorted(folder.rglob("nights")):
             stores.setdefault(path.resolve(), path.parent)
 
-    binder = Binder(files, history.load(folders, today, files.checks), today, period)
-    restores = period_restores.load(folders or [history.DEFAULT], period)
-    summary = Summary(period, binder, nights.load(stores.values(), period, today), restores)
-    has_records = summary.runs or summary.nights.runs or summary.damaged or restores.records
-    if not (has_records or summary.scheduled):
+    records = history.load(folders, today, files.checks).without_unlisted_passes()
+    indexes = records.index.indexes
+    binder = Binder(files, records, today, period)
+    nightly = nights.load(stores.values(), period, today, indexes)
+
+    replaced = [record.path for record in records.records if _is_not_as_listed(record)]
+    restores = period_restores.load(folders or [history.DEFAULT], period, replaced)
+
+    summary = Summary(period, binder, nightly, restores)
+    has_records = summary.runs or nightly.runs or summary.damaged or restores.records
+    has_irregular_runs = nightly.unlisted or any(
+        run.day in period for run in records.index.abandoned
+    )
+    if not (has_records or has_irregular_runs or summary.scheduled):
         raise UsageError(
             f"no drill was planned or run in {period}, and no night is stored",
             value=", ".join(map(str, folders)),

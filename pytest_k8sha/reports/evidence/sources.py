@@ -7,15 +7,20 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from hashlib import sha256
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import limits, temporary
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.safety.redact import Redactor
 from pytest_k8sha.disaster_recovery.continuity import drill_record
+from pytest_k8sha.disaster_recovery.continuity.index import reader
 from pytest_k8sha.reports import drill as drill_report
 from pytest_k8sha.reports.evidence import archive
 from pytest_k8sha.reports.evidence.withholding import Pseudonyms
+
+if TYPE_CHECKING:
+    from pytest_k8sha.disaster_recovery.continuity.index.reader import Index
 
 
 @dataclass
@@ -26,6 +31,8 @@ class Sources:
     attachments: dict[str, bytes] = field(default_factory=dict)
     omitted: dict[str, str] = field(default_factory=dict)
     pseudonyms: Pseudonyms | None = None
+    index: Index | None = None
+    """That of the store in which the run is."""
 
 
 def newer_format(verification: hash_chain.Verification) -> str:
@@ -46,9 +53,9 @@ def collect(source: Path, *, withhold: Sequence[str] | None = None) -> Sources:
     Raises `UsageError` for a record that is damaged, still written or too new, and for an attachment that was changed.
     """
     paths = hash_chain.files(source)
-    sources = Sources()
+    sources = Sources(index=reader.of_run(paths[0].parent))
     for path in paths:
-        _require_usable(path)
+        _require_usable(path, sources.index)
         # A record that was given under another name is packed under the usual one.
         usual = path.match("record*.jsonl") and archive.safe_name(path.name)
         sources.records[path.name if usual else "record.jsonl"] = limits.read_bytes(
@@ -75,7 +82,7 @@ def collect(source: Path, *, withhold: Sequence[str] | None = None) -> Sources:
     pseudonyms = Pseudonyms(
         records, withhold, (content.decode() for content in sources.attachments.values())
     )
-    copy = Sources(pseudonyms=pseudonyms)
+    copy = Sources(pseudonyms=pseudonyms, index=sources.index)
     # An original digest could confirm a guessed name. It is replaced by that of the copy, or else withheld.
     digests = {attachment.sha256: ("withheld", attachment.size) for attachment in attachments}
     if drill and drill.plan.digest:
@@ -108,7 +115,7 @@ def on_disk(records: Mapping[str, bytes]) -> Iterator[list[Path]]:
         yield paths
 
 
-def _require_usable(path: Path) -> None:
+def _require_usable(path: Path, index: Index | None) -> None:
     """Raises `UsageError` for a record that is still written, was changed, or comes from a newer release."""
     verification = hash_chain.verify(path)
     hash_chain.refuse_busy(path)
@@ -118,6 +125,13 @@ def _require_usable(path: Path) -> None:
                 f"{path} was changed after it was written: {problem}",
                 remedy="use an unchanged copy",
             )
+
+    listed_head = index.head_of(path) if index else ""
+    if listed_head and listed_head != verification.head:
+        raise UsageError(
+            f"{path} was changed after it was written: the index of its store lists the head {listed_head}",
+            remedy="use an unchanged copy",
+        )
 
     reason = newer_format(verification)
     if reason:

@@ -16,7 +16,7 @@ from pydantic import BaseModel, ValidationError
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.safety import hash_chain
-from pytest_k8sha.reports.evidence import archive, sources, timestamp
+from pytest_k8sha.reports.evidence import archive, pack_indexes, sources, timestamp
 from pytest_k8sha.reports.evidence.archive import ENVELOPE, PUBLIC_KEY, SIGNATURE, SUMS, TIMESTAMP
 from pytest_k8sha.reports.evidence.signing import PREDICATE_TYPE, PublicKey
 
@@ -43,6 +43,7 @@ class _Predicate(BaseModel):
     timestamped: bool
     period: dict[str, str] | None = None
     damaged: dict[str, str] = {}
+    indexes: list[pack_indexes.PackedIndex] = []
 
 
 class _Statement(BaseModel):
@@ -71,11 +72,13 @@ def verify(
     length: int | None = None,
     original: Path | None = None,
     withheld_texts: tuple[str, ...] = (),
+    earlier: Path | None = None,
 ) -> PackVerification:
     """Verifies a pack. ``key`` is the signer's public key. Without it, the pack's own key is used, and verification
     fails.
 
-    ``head`` and ``length`` are those of a signed report. ``original`` is the folder that the pack was made from. Raises
+    ``head`` and ``length`` are those of a signed report, and ``head`` can be that of a notification. ``original`` is
+    the folder that the pack was made from, and ``earlier`` a pack whose indexes this one must continue. Raises
     `UsageError` for a file that cannot be read, and for a pack of a newer release.
     """
     trusted = PublicKey.load(key) if key else None
@@ -116,16 +119,25 @@ def verify(
     ]
     head = None if head is None else head.strip().lower()
     has_anchor = head is not None or length is not None
-    if has_anchor and not any(
+    matches_record = any(
         head in {None, record.head} and length in {None, record.length}
         for record in predicate.records
+    )
+    if (
+        head
+        and not matches_record
+        and pack_indexes.has_head(files, predicate.indexes, head, length)
     ):
+        notes.append(f"an index of the pack is unchanged up to the head {head}")
+    elif has_anchor and not matches_record:
         hint = (
             "; a copy with withheld names has a different head"
             if predicate.withheld is not None
             else ""
         )
-        problems.append(f"no record of the pack matches --head and --length{hint}")
+        problems.append(
+            f"no record of the pack matches --head and --length, nor does an index{hint}"
+        )
 
     try:
         notes.append(_time(files, predicate, roots))
@@ -135,6 +147,11 @@ def verify(
     if original:
         problems += _differences(files, predicate, original, withheld_texts)
         notes.append(f"its records and attachments derive from {original}")
+
+    if earlier:
+        comparison = _against_earlier(files, predicate, earlier, signer)
+        problems += comparison.problems
+        notes += comparison.notes
 
     if trusted is None:
         remedy = "get the public key from the signer, and give it as --key"
@@ -147,6 +164,48 @@ def verify(
     return PackVerification([], notes, document["predicate"])
 
 
+def _against_earlier(
+    files: dict[str, bytes], predicate: _Predicate, path: Path, signer: PublicKey
+) -> PackVerification:
+    """Verifies that the indexes of a pack continue those of the earlier pack at ``path``."""
+    if not predicate.period:
+        raise UsageError(
+            "--earlier is for the pack of a period, and this one covers one drill or run",
+            remedy="verify the pack of the period, and name this one with --earlier",
+        )
+
+    # The auditor has kept the earlier pack, and its key may have been replaced since.
+    earlier_files = archive.read(path)
+    earlier_key = signer
+    if PUBLIC_KEY in earlier_files:
+        earlier_key = PublicKey.from_pem(earlier_files[PUBLIC_KEY], PUBLIC_KEY)
+
+    is_complete = earlier_files.keys() >= {SUMS, SIGNATURE, ENVELOPE}
+    document = earlier_key.statement(earlier_files[ENVELOPE]) if is_complete else None
+    if document is None:
+        return PackVerification([f"the earlier pack {path} has no valid signature"])
+
+    statement = _parse(document)
+    sums_signed = earlier_key.verifies(earlier_files[SIGNATURE], earlier_files[SUMS])
+    damage = list(_file_problems(earlier_files, statement, sums_signed=sums_signed))
+    if damage:
+        return PackVerification([f"the earlier pack {path}: {problem}" for problem in damage])
+
+    indexes = statement.predicate.indexes
+    if not indexes:
+        raise UsageError(
+            "the earlier pack has no index to compare with",
+            value=str(path),
+            remedy="omit --earlier; only packs of stores with an index have one",
+        )
+
+    problems = list(pack_indexes.differences(files, predicate.indexes, earlier_files, indexes))
+    notes = [f"it continues each index of {path}"]
+    if earlier_key.fingerprint != signer.fingerprint:
+        notes.append(f"another key signed the earlier pack: {earlier_key.fingerprint}")
+    return PackVerification(problems, notes)
+
+
 def _content_notes(predicate: _Predicate) -> Iterator[str]:
     """Yields which records the pack has, and what it lacks."""
     if predicate.period:
@@ -155,6 +214,8 @@ def _content_notes(predicate: _Predicate) -> Iterator[str]:
         for record in predicate.records:
             yield f"{record.name}: {record.length} lines, head {record.head}"
 
+    for index in predicate.indexes:
+        yield f"{index.name or 'index'}: {index.length} entries, head {index.head}"
     for name, reason in predicate.damaged.items():
         yield f"{name} was already damaged or missing when the pack was signed: {reason}"
     for name, reason in predicate.omitted.items():

@@ -10,10 +10,11 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import EnvironmentFailure, describe
-from pytest_k8sha.core.notifications.delivery import Notification, send
+from pytest_k8sha.core.notifications.delivery import Notification, send, with_index
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.notifications.receivers import Receiver
+    from pytest_k8sha.reports.nightly.night_index import NightIndex
 
 
 @dataclass
@@ -26,6 +27,7 @@ class Failures:
     receivers: Sequence[Receiver]
     note: Callable[[str], None]
     errors: list[str] = field(default_factory=list)
+    index: NightIndex | None = field(default=None, kw_only=True)
 
     @contextmanager
     def collected(self) -> Iterator[None]:
@@ -33,7 +35,11 @@ class Failures:
         try:
             yield
         except (EnvironmentFailure, OSError) as error:
-            message = describe(error)
+            self.add(describe(error))
+
+    def add(self, *messages: str) -> None:
+        """Collects and prints errors, each of them once."""
+        for message in messages:
             if message not in self.errors:
                 self.errors.append(message)
                 self.show(f"k8sha: {message}")
@@ -62,9 +68,9 @@ class Failures:
     def notify(self, *causes: str) -> None:
         """Tells the receivers that the run failed, with these causes and the collected errors."""
         text = "\n".join(dict.fromkeys([*causes, *self.errors]))
-        for delivery in send(
-            self.receivers, Notification("abort", "k8sha: the nightly run failed", text)
-        ):
+        message = Notification("abort", "k8sha: the nightly run failed", text)
+        head = self.index.head if self.index else None
+        for delivery in send(self.receivers, with_index(message, head)):
             self.show(str(delivery))
 
     def show(self, line: str) -> None:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.core.notifications.delivery import Notification
+from pytest_k8sha.core.notifications.delivery import Notification, with_index
 from pytest_k8sha.reports import copies, threshold
 from pytest_k8sha.reports.answers import text as answers_text
 from pytest_k8sha.reports.answers.questions import is_nothing_broken, run_answers
@@ -78,9 +78,10 @@ def notification(outcome: NightOutcome, link: str = "") -> Notification:
     table = recovery_table(outcome.model)
     if table:
         data["recovery_points"] = table.totals()
-    return Notification(
-        "findings", title(outcome), "\n".join(lines(outcome, SHOWN)), link=link, data=data
-    )
+
+    text = "\n".join(lines(outcome, SHOWN))
+    message = Notification("findings", title(outcome), text, link=link, data=data)
+    return with_index(message, outcome.index_head)
 
 
 def team_notification(outcome: NightOutcome, team: str, link: str = "") -> Notification:
@@ -105,7 +106,8 @@ def team_notification(outcome: NightOutcome, team: str, link: str = "") -> Notif
         *_next_steps(outcome, listed_problems, team),
     ]
     data = {**_data(outcome, findings, new_problems), "team": team}
-    return Notification("findings", heading, "\n".join(text), link=link, data=data)
+    message = Notification("findings", heading, "\n".join(text), link=link, data=data)
+    return with_index(message, outcome.index_head)
 
 
 def _data(

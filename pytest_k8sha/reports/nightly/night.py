@@ -6,13 +6,14 @@ import json
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock, files, temporary
 from pytest_k8sha.core.errors import K8shaError, describe
 from pytest_k8sha.core.safety.hash_chain import Record
+from pytest_k8sha.disaster_recovery.continuity.index.entries import RECORD_FIELD
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.nightly.baseline import Baseline
@@ -43,6 +44,8 @@ class Night:
     name: str
     clusters: Sequence[str]
     shards: int = 1
+    index_entry: dict[str, Any] | None = field(default=None, kw_only=True)
+    """The head of the store's index after the start of this process. None if that could not be listed."""
 
     def key(self, file: str) -> str:
         """Returns the key of a file of this night in the store."""
@@ -95,13 +98,20 @@ class Night:
                 problem = describe(error)
 
             # A record without one complete line is of no use.
-            if record.exists() and b"\n" in (content := record.read_bytes()):
-                self.store.put(record_key(self.name, cluster), content)
+            if record.exists() and b"\n" in record.read_bytes():
+                self._name_index(record)
+                self.store.put(record_key(self.name, cluster), record.read_bytes())
 
         if problem:  # only now, since the folder may have filled the disk
             self._record_loss(cluster, problem)
 
         progress(f"{cluster}: {problem or 'recorded'}")
+
+    def _name_index(self, path: Path) -> None:
+        """Adds the night's entry to a record, which then shows that the store had an index."""
+        # A record that was cut short cannot be continued. It does not count as a checked night anyway.
+        with suppress(K8shaError), Record(path) as record:
+            record.append("index", {RECORD_FIELD: self.index_entry})
 
     def await_shards(self, *, silence: float, timeout: float) -> dict[int, str]:
         """Waits for all shards, and returns those that did not finish with the reason. A shard is dead when its status
@@ -179,7 +189,7 @@ class Night:
         facts = {"name": cluster, "made": False, "unjudged": self.baseline.of(cluster).results or 1}
         with temporary.folder() as folder:
             with Record(Path(folder, "record.jsonl"), f"{self.name}-{cluster}") as record:
-                record.append("run.start", {"clusters": [cluster]})
+                record.append("run.start", {"clusters": [cluster], RECORD_FIELD: self.index_entry})
                 record.append(
                     "cluster", {**facts, "problem": f"cluster {cluster} was not checked: {reason}"}
                 )

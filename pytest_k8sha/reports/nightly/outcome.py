@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha import reports
 from pytest_k8sha.core import temporary
@@ -73,6 +73,8 @@ class NightOutcome:
     """The value of ``--fail-on``."""
     errors: list[str] = field(default_factory=list, kw_only=True)
     """What the run could not write."""
+    index_head: dict[str, Any] | None = field(default=None, kw_only=True)
+    """The head of the store's index, for notifications."""
     _team_reports: dict[str, tuple[ReportModel, Exceptions | None]] = field(
         default_factory=dict, init=False
     )
@@ -263,12 +265,14 @@ class NightOutcome:
         keep: int | None,
         unnotified: Collection[str] = (),
         on_deleted: Callable[[str], None] | None = None,
+        before_deletion: Callable[[list[str], int], None] | None = None,
     ) -> None:
         """Updates the baseline, unless a notification was not delivered: then the next run reports the same findings.
         For the ``unnotified`` teams, it reports only their findings again.
 
         Deletes all runs except the last ``keep`` and those with the last complete record of a cluster, and calls
         ``on_deleted`` with the folder of each. The store remembers ``keep``. With None, nothing is deleted.
+        ``before_deletion`` gets all of these folders, and ``keep``.
         """
         night = self.night
         clusters = dict(night.baseline.clusters)
@@ -283,9 +287,11 @@ class NightOutcome:
         kept = [name for name in names if name in needed]
         Baseline(nights=kept, clusters=clusters, keep=keep or None).save(night.store)
 
-        for name in names:
-            if name not in needed:
-                folder = f"nights/{name}"
-                night.store.delete(folder)
-                if on_deleted:
-                    on_deleted(folder)
+        folders = [f"nights/{name}" for name in names if name not in needed]
+        if folders and keep and before_deletion:
+            before_deletion(folders, keep)
+
+        for folder in folders:
+            night.store.delete(folder)
+            if on_deleted:
+                on_deleted(folder)

@@ -14,7 +14,11 @@ from pytest_k8sha.core.registry import ExtensionPoint
 
 
 class Store(Protocol):
-    """Objects by key. Each method raises `EnvironmentFailure` when the store fails."""
+    """Objects by key. Each method raises `EnvironmentFailure` when the store fails.
+
+    A store should also have ``create(key, content)``, which writes an object unless it exists, and returns whether it
+    did. Without it, runs that start at the same time can lose entries of the store's index.
+    """
 
     location: str
 
@@ -81,10 +85,11 @@ def size_limit(key: str) -> int:
 
 
 class FolderStore:
-    """A `Store` in a local folder. A key is a relative path."""
+    """A `Store` in a local folder. A key is a relative path. ``option`` names the folder in errors."""
 
-    def __init__(self, root: Path) -> None:
+    def __init__(self, root: Path, *, option: str = "--records") -> None:
         self._root = root
+        self._option = option
         self.location = str(root)
 
     def get(self, key: str) -> bytes | None:
@@ -96,6 +101,11 @@ class FolderStore:
         with self._errors(key):
             (self._root / key).parent.mkdir(parents=True, exist_ok=True)
             files.write(self._root / key, content, mode=0o640, durable=True)
+
+    def create(self, key: str, content: bytes) -> bool:
+        with self._errors(key):
+            (self._root / key).parent.mkdir(parents=True, exist_ok=True)
+            return files.create(self._root / key, content, mode=0o640)
 
     def delete(self, folder: str) -> None:
         with self._errors(folder), suppress(FileNotFoundError):
@@ -115,5 +125,5 @@ class FolderStore:
         except OSError as error:
             problem = f"{self._root / key} cannot be used ({error.strerror})"
             raise EnvironmentFailure(
-                problem, remedy="set --records to a writable folder with free space"
+                problem, remedy=f"set {self._option} to a writable folder with free space"
             ) from error

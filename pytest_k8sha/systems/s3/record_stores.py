@@ -10,6 +10,10 @@ from pytest_k8sha.extension import EnvironmentFailure
 from pytest_k8sha.reports.nightly.store import size_limit, split_bucket
 from pytest_k8sha.systems.s3.bucket import s3_client
 
+_ALREADY_EXISTS = frozenset({"PreconditionFailed", "ConditionalRequestConflict"})
+"""The error codes of a conditional write that another write has preceded."""
+_TEXT = "text/plain; charset=utf-8"
+
 
 class BucketStore:
     """An S3 bucket. Uses boto3's default credentials, region and endpoint, such as ``AWS_ENDPOINT_URL``."""
@@ -26,13 +30,36 @@ class BucketStore:
         return None
 
     def put(self, key: str, content: bytes) -> None:
-        media_type = (
-            "text/html; charset=utf-8" if key.endswith(".html") else "text/plain; charset=utf-8"
-        )
+        media_type = "text/html; charset=utf-8" if key.endswith(".html") else _TEXT
         with self._errors(key):
             self._client.put_object(
                 Bucket=self._bucket, Key=self._prefix + key, Body=content, ContentType=media_type
             )
+
+    def create(self, key: str, content: bytes) -> bool:
+        """Writes an object unless it exists. Without conditional writes in the service or in boto3, it replaces it."""
+        from botocore.exceptions import ClientError, ParamValidationError
+
+        with self._errors(key), suppress(ParamValidationError):
+            try:
+                self._client.put_object(
+                    Bucket=self._bucket,
+                    Key=self._prefix + key,
+                    Body=content,
+                    ContentType=_TEXT,
+                    IfNoneMatch="*",
+                )
+            except ClientError as error:
+                code = error.response.get("Error", {}).get("Code")
+                if code in _ALREADY_EXISTS:
+                    return False
+                if code != "NotImplemented":
+                    raise
+            else:
+                return True
+
+        self.put(key, content)
+        return True
 
     def delete(self, folder: str) -> None:
         for key in self.list_keys(folder):

@@ -8,8 +8,13 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha.clusters.providers.twin import snapshot_file
+from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.disaster_recovery.backup.manifests import backup
+from pytest_k8sha.disaster_recovery.continuity.index import entries
+from pytest_k8sha.disaster_recovery.continuity.index.writer import IndexWriter
+from pytest_k8sha.reports.nightly.store import FolderStore
 from tests.unit.compat.test_stored import STORED, asked, lost
+from tests.unit.reports.evidence.packs import write_key
 
 ARCHIVES = sorted((STORED / "releases").glob("*.tar.gz"))
 
@@ -47,6 +52,25 @@ def test_a_store_has_the_same_open_problems():
 def test_an_evidence_pack_verifies():
     """`asked` requires the exit code 0."""
     assert asked("verify", "evidence.tar.gz", "--key", "public.pem")
+
+
+@pytest.mark.parametrize("gets_index", [False, True])
+def test_a_store_is_packed_with_its_night(gets_index, tmp_path):
+    """That night is in no index, which is no irregularity."""
+    (record,) = Path("store").glob("nights/*/record-*.jsonl")
+    day = hash_chain.read(record).lines[0]["time"][:10]
+    if gets_index:
+        IndexWriter(FolderStore(Path("store"))).append(entries.Retention(folders=(), keep=30))
+    write_key(tmp_path)
+    Path("bia.yaml").write_text("services: [{name: shop, criticality: low, rto: 1h, rpo: 1h}]")
+
+    options = ("--period", f"{day}..{day}", "--key", "key", "--no-pdf")
+    predicate = asked("evidence", "pack", "store", *options)["predicate"]
+
+    kinds = {text.partition(":")[0] for text in predicate["irregularities"]}
+    assert predicate["nights"] == {"checked": 1, "total": 1}
+    assert [entry["head"] for entry in predicate["records"]] == [hash_chain.read(record).head]
+    assert kinds <= {"No calendar", "Incomplete checks", "Simulated nights"}
 
 
 def test_a_snapshot_has_all_its_objects():

@@ -93,7 +93,7 @@ def test_a_year_with_its_irregularities() -> None:
     assert predicate["weaknesses"] == {"closed": 1, "open": 2}
     assert predicate["nights"] == {"checked": 357, "total": 365}
     assert predicate["services"]["reporting"] == "inconclusive"
-    assert len(predicate["irregularities"]) == 9
+    assert len(predicate["irregularities"]) == 8
 
     content = archive.read(PACK)
     assert pdf.page_count(content["report.pdf"]) <= 6
@@ -406,7 +406,7 @@ def test_a_night_counts_only_if_every_cluster_was_checked() -> None:
 
 
 def test_exceptions_and_problems_are_those_of_each_night() -> None:
-    """An exception applies neither before it was added nor after it expired. Without a report, it is unknown."""
+    """An exception applies neither before it was added nor after it expired. The index has it, not the report."""
     for day in ("02-02", "02-04", "02-05", "03-31", "04-01", "04-22"):
         record = write_night(HERE, day_of(day))
     record.with_name("findings.sarif").unlink()
@@ -414,7 +414,7 @@ def test_exceptions_and_problems_are_those_of_each_night() -> None:
     nights = summary().nights
     _, temporary = nights.exceptions.values()
     assert list(temporary.reports) == [day_of("02-05"), day_of("03-31")]
-    assert nights.unknown_exceptions == {day_of("04-22")}
+    assert nights.damaged_reports == {record.with_name("findings.sarif")}
 
     (fixed,) = (case for case in nights.problems if case.closed)
     assert (fixed.since.date(), fixed.closed.date()) == (day_of("02-04"), day_of("04-22"))

@@ -1,0 +1,57 @@
+"""How the continuity files differ from what the drills of a period noted in the index."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.disaster_recovery.continuity.index import snapshot
+from pytest_k8sha.reports.evidence.irregularity import Irregularity
+from pytest_k8sha.reports.labels import listed
+
+if TYPE_CHECKING:
+    from datetime import date
+
+    from pytest_k8sha.disaster_recovery.continuity.index.entries import DatedEntry
+    from pytest_k8sha.reports.evidence.period_summary import Summary
+
+_SECTIONS = {"planned drill": "B", "improvement": "D"}
+
+
+def of(summary: Summary) -> Iterator[Irregularity]:
+    """Yields what was removed from the files or moved to another day, and the files that were read twice."""
+    current = snapshot.of(summary.binder.files)
+    current_services = {service.name for service in current.services}
+
+    # Each value is the last day on which the files had it.
+    services: dict[str, date] = {}
+    dated: dict[DatedEntry, date] = {}
+    for day, noted in summary.plan_snapshots:
+        services |= {entry.name: day for entry in noted.services}
+        dated |= {entry: day for entry in noted.entries if entry.day in summary.period}
+
+    removed_services = [name for name in services if name not in current_services]
+    if removed_services:
+        day = max(services[name] for name in removed_services)
+        text = f"The BIA no longer has {listed(removed_services, 3)}; it did on {day}."
+        yield Irregularity("Changed plan", text, "A")
+
+    removed = grouped((entry.kind, entry) for entry in dated if entry not in current.entries)
+    for kind, entries in removed.items():
+        names = listed([f"{entry.name} of {entry.day}" for entry in entries], 2)
+        day = max(dated[entry] for entry in entries)
+        text = f"The {kind} {names} was removed or moved to another day after {day}."
+        yield Irregularity("Changed plan", text, _SECTIONS.get(kind, "A"))
+
+    yield from _duplicates(summary)
+
+
+def _duplicates(summary: Summary) -> Iterator[Irregularity]:
+    documents = summary.binder.files.all_documents
+    counts = Counter(document.text for document in documents)
+    names = [document.path.name for document in documents if counts[document.text] > 1]
+    if names:
+        text = f"{listed(names, 4)} have the same content, so their entries count twice."
+        yield Irregularity("Duplicated file", text, "A")
