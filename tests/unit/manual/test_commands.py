@@ -35,7 +35,7 @@ OFFLINE = re.compile(
 """Commands that contact no cluster."""
 UNAVAILABLE = re.compile(
     r"history s3://|--pdf|lint -$|--head HEX|accept [0-9a-f]{8}|^k8sha verify evidence |memcached"
-    r"|--write-kubeconfig"
+    r"|--write-kubeconfig|verify .* --earlier "
 )
 """They need a cluster, a bucket, a browser, another program's output, a particular record, or a package."""
 SAMPLE = {"prod": "east", "analytics": "data-0", "2027-12-31": "2999-01-01", "DATE": "2999-01-01"}
