@@ -178,11 +178,16 @@ def _is_current(entry: Occurrence, today: date) -> bool:
     return entry.status in {"due", "overdue"} and _in_time(entry.drill.date, today)
 
 
+def is_tabletop(drill: PlannedDrill) -> bool:
+    """Whether the calendar plans a drill as a tabletop exercise."""
+    # 桌面 is the Chinese word for a tabletop exercise.
+    return bool(re.search("table.?top|桌面", plain_text(drill.type)))
+
+
 def _is_run_of(drill: PlannedDrill, run: DrillResult) -> bool:
     """Whether a run counts for a planned drill. A tabletop exercise counts only for an entry of that type, and the
     service must match."""
-    # 桌面 is the Chinese word for a tabletop exercise.
-    if run.plan.type == "tabletop" and not re.search("table.?top|桌面", plain_text(drill.type)):
+    if run.plan.type == "tabletop" and not is_tabletop(drill):
         return False
     if drill.services and run.plan.service and run.plan.service not in drill.services:
         return False

@@ -12,7 +12,11 @@ from pytest_k8sha.disaster_recovery.continuity.history import is_unlisted, outco
 from pytest_k8sha.disaster_recovery.continuity.period import Period
 from pytest_k8sha.reports.continuity import objective_text
 from pytest_k8sha.reports.drill import DrillReport
-from pytest_k8sha.reports.evidence import index_irregularities, plan_changes
+from pytest_k8sha.reports.evidence import (
+    incident_irregularities,
+    index_irregularities,
+    plan_changes,
+)
 from pytest_k8sha.reports.evidence.irregularity import Irregularity as Irregularity
 from pytest_k8sha.reports.evidence.irregularity import days_text
 from pytest_k8sha.reports.labels import listed, plural
@@ -31,8 +35,8 @@ def of(summary: Summary, attachments: Mapping[str, str]) -> list[Irregularity]:
     found += [*plan_changes.of(summary), *_schedule(summary)]
     found += [*_runs(summary), *_simulated_drills(summary), *_nights(summary)]
     found += _expired_exceptions(summary)
+    found += incident_irregularities.of(summary)
     for service in summary.services:
-        found += _long_incidents(summary, service)
         found += _changed_objectives(summary, service)
     for name, reason in attachments.items():
         found.append(Irregularity("Damaged attachment", f"{name}: {reason}.", "F"))
@@ -198,20 +202,6 @@ def _nights(summary: Summary) -> Iterator[Irregularity]:
     for cluster, days in simulated.items():
         text = f"The nodes of {cluster} were simulated, so no container ran: {days_text(days)}."
         yield Irregularity("Simulated nights", text, "E")
-
-
-def _long_incidents(summary: Summary, entry: Readiness) -> Iterator[Irregularity]:
-    """Yields the real outages that exceeded the RTO, which passed drills must not hide."""
-    service = entry.service
-    for incident in summary.binder.incidents(entry):
-        started = incident.time_of("started")
-        outage = incident.time_to("recover") or 0
-        if started and started.date() in summary.period and outage > service.rto:
-            text = (
-                f"{incident.id} of {started.date()} lasted {objective_text(outage)}, "
-                f"more than the RTO of {service.name}, {objective_text(service.rto)}."
-            )
-            yield Irregularity("Incident", text, "A")
 
 
 def _changed_objectives(summary: Summary, entry: Readiness) -> Iterator[Irregularity]:

@@ -17,11 +17,11 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.continuity.index.entries import DatedEntry
     from pytest_k8sha.reports.evidence.period_summary import Summary
 
-_SECTIONS = {"planned drill": "B", "improvement": "D"}
+_SECTIONS = {"planned drill": "B", "planned tabletop": "B", "improvement": "D"}
 
 
 def of(summary: Summary) -> Iterator[Irregularity]:
-    """Yields what was removed from the files or moved to another day, and the files that were read twice."""
+    """Yields what was removed from the files, changed or moved, and the files that were read twice."""
     current = snapshot.of(summary.binder.files)
     current_services = {service.name for service in current.services}
 
@@ -42,7 +42,7 @@ def of(summary: Summary) -> Iterator[Irregularity]:
     for kind, entries in removed.items():
         names = listed([f"{entry.name} of {entry.day}" for entry in entries], 2)
         day = max(dated[entry] for entry in entries)
-        text = f"The {kind} {names} was removed or moved to another day after {day}."
+        text = f"The {kind} {names} was removed, changed or moved after {day}."
         yield Irregularity("Changed plan", text, _SECTIONS.get(kind, "A"))
 
     yield from _duplicates(summary)

@@ -89,7 +89,7 @@ class ServiceEntry(_Model):
 
 
 class DatedEntry(_Model):
-    """A planned drill, an incident or an improvement."""
+    """A planned drill or tabletop, an incident, the outage of one of its services, or an improvement."""
 
     kind: str
     name: str

@@ -161,6 +161,10 @@ def read(store: Path) -> Index:
         except ValueError:
             name = Path(entries.entry_key(line["seq"])).name
             index.problems.append(f"{name}: its fields are malformed")
+
+    # The start of a run writes that file, so only the first run can have been killed before it exists.
+    if not noted and any(run.end for run in index.runs):
+        index.problems.append("head.json is missing or damaged, so its last entries may be gone")
     return index
 
 

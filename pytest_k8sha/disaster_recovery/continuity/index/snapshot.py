@@ -10,6 +10,7 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.safety.redact import Redactor
 from pytest_k8sha.core.yaml_io import SUFFIXES
 from pytest_k8sha.disaster_recovery.continuity import files
+from pytest_k8sha.disaster_recovery.continuity.calendar import is_tabletop
 from pytest_k8sha.disaster_recovery.continuity.index.entries import (
     DatedEntry,
     PlanSnapshot,
@@ -32,10 +33,18 @@ def of(opened: files.Files) -> PlanSnapshot:
 
     dated = []
     for drill in opened.drills:
-        dated.append(DatedEntry(kind="planned drill", name=masked(drill.name), day=drill.date))
+        kind = "planned tabletop" if is_tabletop(drill) else "planned drill"
+        dated.append(DatedEntry(kind=kind, name=masked(drill.name), day=drill.date))
     for incident in opened.incidents:
         day = incident.timeline[0].time.date()
         dated.append(DatedEntry(kind="incident", name=masked(incident.id), day=day))
+
+        # An incident that is still going on gets its length later, which is no change.
+        seconds = incident.time_to("recover")
+        if seconds is not None:
+            for affected in incident.services:
+                name = masked(f"{incident.id} ({affected}, {seconds:.0f} s)")
+                dated.append(DatedEntry(kind="outage", name=name, day=day))
     for improvement in opened.improvements:
         if improvement.created_at:
             name = masked(improvement.id)

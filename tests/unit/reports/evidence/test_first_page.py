@@ -265,6 +265,64 @@ def test_a_missed_drill_cannot_be_removed_from_the_calendar():
     assert "Restore of the index" in text
 
 
+def test_a_missed_drill_cannot_be_turned_into_a_tabletop():
+    def plan(planned_type):
+        entry = {"name": "region-tabletop", "date": "2025-03-11", "type": planned_type}
+        Path("schedule.yaml").write_text(yaml.safe_dump({"annual_drills": [{"drills": [entry]}]}))
+
+    plan("functional")
+    write_drill(HERE, "03-11", "shop-zone", 5)
+
+    plan("tabletop")
+    write_tabletop(HERE, "03-11", "03-14", {})
+
+    assert page().kinds == {"Changed plan"}
+
+
+def write_incident(service="shop", recovered="01:01"):
+    timeline = [{"time": "2025-03-11 01:00", "event": "started"}]
+    if recovered:
+        timeline.append({"time": f"2025-03-11 {recovered}", "event": "recovered"})
+
+    incident = {"id": "INC-1", "title": "Down", "severity": "P1", "services": [service]}
+    log = {"incidents": [incident | {"timeline": timeline}]}
+    Path("incidents.yaml").write_text(yaml.safe_dump(log))
+
+
+@pytest.mark.parametrize(
+    ("incident", "kinds"),
+    [
+        ({}, set()),
+        ({"recovered": "11:00"}, {"Incident"}),
+        ({"recovered": None}, {"Incident"}),
+        ({"service": "Shop"}, {"Incident"}),
+    ],
+)
+def test_only_an_incident_that_is_known_to_meet_the_rto_is_regular(incident, kinds):
+    write_incident(**incident)
+    write_drill(HERE, "03-11", "shop-zone", 5)
+
+    assert page().kinds == kinds
+
+
+@pytest.mark.parametrize(("noted_end", "kinds"), [("11:00", {"Changed plan"}), (None, set())])
+def test_an_outage_can_end_after_a_drill_noted_it_but_not_become_shorter(noted_end, kinds):
+    write_incident(recovered=noted_end)
+    write_drill(HERE, "03-11", "shop-zone", 5)
+
+    write_incident(recovered="01:01")
+
+    assert page().kinds == kinds
+
+
+def test_an_index_without_its_head_file_may_have_lost_its_last_runs():
+    write_drill(HERE, "03-11", "shop-zone", 5)
+
+    Path("k8sha-out", entries.HEAD_KEY).unlink()
+
+    assert page().kinds == {"Damaged index"}
+
+
 def test_each_service_has_its_recovery_points_and_its_last_restore():
     restores = (year_sample.payments_restore("03-11", Verdict.FAILED),)
     write_drill(HERE, "03-11", "payments-restore", 5, restores=restores)
