@@ -338,13 +338,6 @@ def invariant(_k8sha: Session, request: pytest.FixtureRequest) -> Callable[..., 
     The function is repeated until they hold, for at most 5 s; ``@invariant(within=30)`` allows longer. With the marker
     ``k8sha_search``, it is called after each run, and the search reports the smallest fault that violates it.
 
-    For example::
-
-        def test_no_pod_is_left(cluster, namespace, invariant):
-            @invariant
-            def the_namespace_is_empty():
-                assert not cluster.resource("v1", "Pod").list(namespace)
-
     The search is inconclusive if the function raises an error other than a failed assertion, a violation does not occur
     again, a fault on a write affects no call, or the test states the invariant after its requests. If an invariant
     stays violated, the search reports the first violation and ends.
@@ -353,6 +346,13 @@ def invariant(_k8sha: Session, request: pytest.FixtureRequest) -> Callable[..., 
     To avoid them, read the counts from the service that stores them.
 
     A fixture can state an invariant too. Without a search, it is checked once, after the test function.
+
+    For example::
+
+        def test_no_pod_is_left(cluster, namespace, invariant):
+            @invariant
+            def the_namespace_is_empty():
+                assert not cluster.resource("v1", "Pod").list(namespace)
     """
     from pytest_k8sha.plugin.searches.invariants import invariants_of
 
@@ -402,14 +402,14 @@ def helm(_k8sha: Session, cluster: Cluster) -> Helm:
 def diagnostics(_k8sha: Session, cluster: Cluster, request: pytest.FixtureRequest) -> Diagnostics:
     """Collects the state of the test's namespaces, or of the given ones, as text by section and without secrets.
 
+    When a test fails, the terminal shows the log of the least healthy pod on each cluster that it used. A pod that got
+    a request or a forwarded port comes first.
+
     For example::
 
         def test_the_state_of_the_system_namespace(diagnostics):
             for section, lines in diagnostics("kube-system").items():
                 print(section, lines)
-
-    When a test fails, the terminal shows the log of the least healthy pod on each cluster that it used. A pod that got
-    a request or a forwarded port comes first.
     """
     from pytest_k8sha.plugin.fixture_support.fixture_helpers import Diagnostics
 

@@ -66,7 +66,10 @@ def roles_by_subject(bound: Bound, namespaces: Iterable[str]) -> Roles:
 
 
 def personas(
-    namespaces: Collection[str], bound: Bound, foreign: Collection[str], all_roles: Roles
+    namespaces: Collection[str],
+    bound: Bound,
+    foreign: Collection[str],
+    all_roles: Roles | None = None,
 ) -> tuple[list[FoundPersona], list[str]]:
     """Returns one persona for each set of roles, and the names of the other subjects, whose roles are a persona's.
 
@@ -75,6 +78,8 @@ def personas(
     also becomes a persona if it has a role outside the tenant that the persona with its roles lacks.
     """
     roles = roles_by_subject(bound, namespaces)
+    all_roles = all_roles or roles
+
     # A group represents all of its members, so it takes precedence over a single user.
     ordered = sorted(
         (subject for subject in roles if subject not in foreign),
