@@ -19,6 +19,11 @@ def name_of(obj: Mapping[str, Any]) -> str:
     return str(obj["metadata"]["name"])
 
 
+def namespace_of(obj: Mapping[str, Any]) -> str:
+    """Returns ``metadata.namespace``; empty if there is none."""
+    return str(obj["metadata"].get("namespace") or "")
+
+
 def labels_of(obj: Mapping[str, Any]) -> dict[str, str]:
     """Returns the labels; empty if there are none."""
     return (obj.get("metadata") or {}).get("labels") or {}

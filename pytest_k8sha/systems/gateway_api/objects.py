@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
+from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.core.kubernetes.selectors import label_keys, text
 from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.extension import ApiError, Finding, Inconclusive, Object, ObjectRef, selects
@@ -47,10 +48,6 @@ def mappings(parent: Object, key: str) -> list[Object]:
 def _items(parent: Object, key: str) -> list[Any]:
     value = parent.get(key)
     return value if isinstance(value, list) else []
-
-
-def namespace_of(obj: Object) -> str:
-    return str(obj["metadata"].get("namespace", ""))
 
 
 def hostnames(route: Object) -> list[str]:

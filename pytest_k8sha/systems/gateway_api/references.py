@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.conditions import is_condition_outdated
+from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.core.kubernetes.ports import protocol_of
 from pytest_k8sha.extension import Finding, Inconclusive, redact_text
 from pytest_k8sha.rules.workloads.model import subject
@@ -19,7 +20,6 @@ from pytest_k8sha.systems.gateway_api.objects import (
     intersection,
     mapping,
     mappings,
-    namespace_of,
 )
 
 if TYPE_CHECKING:

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.extension import Inconclusive, name_of, nonce
 from pytest_k8sha.rules.tenancy.permissions.writers import report_no_writer, writer
 from pytest_k8sha.rules.tenancy.subjects import about_namespace
@@ -21,7 +22,6 @@ from pytest_k8sha.systems.gateway_api.objects import (
     PARENTS,
     GatewayObjects,
     mapping,
-    namespace_of,
 )
 
 if TYPE_CHECKING:

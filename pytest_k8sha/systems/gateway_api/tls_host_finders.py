@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Subject
+from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.extension import Finding, Inconclusive
 from pytest_k8sha.suites.availability.networking.ingress_certificates import TlsHost
 from pytest_k8sha.systems.gateway_api import objects
@@ -33,7 +34,7 @@ def of_listener(gateways: objects.GatewayObjects, listener: objects.Listener) ->
         (a["value"] for a in addresses if a.get("type", "IPAddress") in {"IPAddress", "Hostname"}),
         "",
     )
-    namespace = objects.namespace_of(listener.parent)
+    namespace = namespace_of(listener.parent)
     port = listener.spec["port"]
     for host in gateways.hosts_of(listener):
         yield TlsHost(

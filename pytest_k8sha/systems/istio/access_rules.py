@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.extension import FieldPath, Rule, lint_rule, name_of, redact_text, value_at
 from pytest_k8sha.rules.lint.for_systems.mistakes import IGNORED
 from pytest_k8sha.systems.istio import mesh_objects
@@ -14,7 +15,6 @@ from pytest_k8sha.systems.istio.mesh_objects import (
     REFUSED,
     SECURITY,
     mesh_of,
-    namespace_of,
     spec_of,
 )
 

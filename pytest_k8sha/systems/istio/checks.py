@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.kubernetes.containers import all_containers
+from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.extension import (
     ApiError,
     Cause,
@@ -22,7 +23,7 @@ from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL, TRAFFIC_INTEGRI
 from pytest_k8sha.systems.istio.access_rules import selector_of
 from pytest_k8sha.systems.istio.cluster_rules import judge_kinds, scope_of, selected
 from pytest_k8sha.systems.istio.failover_checks import check_east_west_gateways, check_localities
-from pytest_k8sha.systems.istio.mesh_objects import NETWORKING, SECURITY, mesh_of, namespace_of
+from pytest_k8sha.systems.istio.mesh_objects import NETWORKING, SECURITY, mesh_of
 from pytest_k8sha.systems.istio.service_meshes import remote_secrets
 
 if TYPE_CHECKING:

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.extension import FieldPath, Finding, Object, Scope, lint_rule, value_at
 from pytest_k8sha.rules.lint.relations.evaluation import CLAIMED_TWICE
 from pytest_k8sha.rules.workloads.objects import subject
@@ -10,7 +11,6 @@ from pytest_k8sha.systems.istio.mesh_objects import (
     NEVER_MATCHES,
     exported_to,
     mesh_of,
-    namespace_of,
     spec_of,
 )
 

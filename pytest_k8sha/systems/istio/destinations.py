@@ -8,6 +8,7 @@ is merged with it.
 import re
 from collections.abc import Iterator
 
+from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.extension import FieldPath, Finding, Object, Rule, Scope, lint_rule, value_at
 from pytest_k8sha.rules.lint.for_systems.mistakes import IGNORED
 from pytest_k8sha.systems.istio.mesh_objects import (
@@ -16,7 +17,6 @@ from pytest_k8sha.systems.istio.mesh_objects import (
     REFUSED,
     full_host,
     mesh_of,
-    namespace_of,
     spec_of,
 )
 

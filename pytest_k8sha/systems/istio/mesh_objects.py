@@ -8,6 +8,7 @@ from functools import cached_property, lru_cache
 from typing import Any
 
 from pytest_k8sha.core import yaml_io
+from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.extension import Object, Rule, Scope, annotations_of, name_of, value_at
 from pytest_k8sha.rules.lint.containers.pods import Pod
 
@@ -53,10 +54,6 @@ def is_enforced(obj: Mapping[str, Any]) -> bool:
 
 def spec_of(obj: Mapping[str, Any]) -> Object:
     return obj.get("spec") or {}
-
-
-def namespace_of(obj: Object) -> str:
-    return str(obj["metadata"].get("namespace", ""))
 
 
 def full_host(host: str, namespace: str) -> str:

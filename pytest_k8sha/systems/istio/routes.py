@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.extension import FieldPath, Rule, lint_rule, name_of, value_at
 from pytest_k8sha.rules.lint.for_systems.mistakes import IGNORED
 from pytest_k8sha.rules.lint.relations.evaluation import amount_mistakes
@@ -24,7 +25,6 @@ from pytest_k8sha.systems.istio.mesh_objects import (
     full_host,
     mesh_hosts,
     mesh_of,
-    namespace_of,
     overlap,
     spec_of,
 )

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.listing.summaries import ERRORS, PARTS, PHASES
 from pytest_k8sha.core.kubernetes.conditions import is_condition_outdated, is_ready
-from pytest_k8sha.core.kubernetes.objects import group_of, value_at
+from pytest_k8sha.core.kubernetes.objects import group_of, namespace_of, value_at
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.rules.workloads.health import fields, polarity
@@ -19,7 +19,6 @@ from pytest_k8sha.rules.workloads.health.state import (
     created,
     is_run,
     last_write,
-    namespace_of,
 )
 from pytest_k8sha.rules.workloads.health.symptom import Symptom, identifier, quote
 

@@ -8,18 +8,13 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.conditions import condition, is_ready, true_conditions
-from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of, value_at
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of, namespace_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.workloads.health import api_extensions, conditions
-from pytest_k8sha.rules.workloads.health.state import (
-    IN_PROGRESS,
-    ClusterState,
-    is_namespace,
-    namespace_of,
-)
+from pytest_k8sha.rules.workloads.health.state import IN_PROGRESS, ClusterState, is_namespace
 from pytest_k8sha.rules.workloads.health.symptom import Symptom, describe_command
 
 if TYPE_CHECKING:

@@ -16,7 +16,7 @@ from pytest_k8sha.core.kubernetes.conditions import (
     finished_condition,
     is_condition_false,
 )
-from pytest_k8sha.core.kubernetes.objects import group_of, value_at
+from pytest_k8sha.core.kubernetes.objects import group_of, namespace_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
@@ -27,7 +27,6 @@ from pytest_k8sha.rules.workloads.health.state import (
     ClusterState,
     created,
     is_run,
-    namespace_of,
     stand_in,
 )
 from pytest_k8sha.rules.workloads.health.symptom import NEVER, Symptom, identifier, quote

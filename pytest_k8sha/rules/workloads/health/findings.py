@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.commands import command
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.objects import name_of, namespace_of, value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import plural_of
 from pytest_k8sha.rules.workloads.health import (
@@ -22,11 +22,11 @@ from pytest_k8sha.rules.workloads.health import (
     pods,
     runs,
 )
-from pytest_k8sha.rules.workloads.health.state import ClusterState, namespace_of
 from pytest_k8sha.rules.workloads.health.symptom import Symptom, describe_command
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.rules.workloads.health.state import ClusterState
 
 _RULES = (
     api_extensions.symptoms,

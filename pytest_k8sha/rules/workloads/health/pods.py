@@ -18,6 +18,7 @@ from pytest_k8sha.core.kubernetes.objects import (
     group_of,
     is_being_deleted,
     name_of,
+    namespace_of,
     value_at,
 )
 from pytest_k8sha.core.kubernetes.owners import owner_of
@@ -29,12 +30,7 @@ from pytest_k8sha.core.kubernetes.pod_status import (
 from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.rules.workloads.health import conditions, probe_kills
 from pytest_k8sha.rules.workloads.health.scheduling import Scheduling
-from pytest_k8sha.rules.workloads.health.state import (
-    IN_PROGRESS,
-    ClusterState,
-    created,
-    namespace_of,
-)
+from pytest_k8sha.rules.workloads.health.state import IN_PROGRESS, ClusterState, created
 from pytest_k8sha.rules.workloads.health.symptom import NEVER, Symptom, identifier, quote
 from pytest_k8sha.rules.workloads.inventory import YOUNG
 from pytest_k8sha.rules.workloads.unmanaged_pods import runs_to_completion

@@ -12,16 +12,10 @@ from pytest_k8sha.core.durations import DAY, WEEK
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.conditions import is_condition_true
 from pytest_k8sha.core.kubernetes.image_names import image_of
-from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.objects import name_of, namespace_of, value_at
 from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.rules.workloads.health import conditions, fields
-from pytest_k8sha.rules.workloads.health.state import (
-    IN_PROGRESS,
-    ClusterState,
-    created,
-    is_run,
-    namespace_of,
-)
+from pytest_k8sha.rules.workloads.health.state import IN_PROGRESS, ClusterState, created, is_run
 from pytest_k8sha.rules.workloads.health.symptom import Symptom, describe_command
 
 if TYPE_CHECKING:

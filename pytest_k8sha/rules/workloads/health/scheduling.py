@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from pytest_k8sha.core.kubernetes import node_affinity, selectors
 from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
 from pytest_k8sha.core.kubernetes.label_index import SelectorIndex
-from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, namespace_of
 from pytest_k8sha.core.kubernetes.owners import is_daemon_set_pod
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.storage import claims_of
@@ -18,13 +18,7 @@ from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.workloads.cluster_nodes.node_lifecycle import is_temporary
 from pytest_k8sha.rules.workloads.health import capacity
-from pytest_k8sha.rules.workloads.health.state import (
-    IN_PROGRESS,
-    PROVEN,
-    ClusterState,
-    created,
-    namespace_of,
-)
+from pytest_k8sha.rules.workloads.health.state import IN_PROGRESS, PROVEN, ClusterState, created
 from pytest_k8sha.rules.workloads.health.symptom import MESSAGE_LENGTH, Symptom, quote
 from pytest_k8sha.rules.workloads.inventory import YOUNG
 from pytest_k8sha.rules.workloads.scheduler.node_filters import NodeFilters, NodeNames

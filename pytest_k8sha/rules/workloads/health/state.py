@@ -19,6 +19,7 @@ from pytest_k8sha.core.kubernetes.objects import (
     is_being_deleted,
     labels_of,
     name_of,
+    namespace_of,
     value_at,
 )
 from pytest_k8sha.core.kubernetes.owners import owner_of
@@ -233,10 +234,6 @@ def stand_in(reference: Object) -> Object:
     metadata = {"name": reference["name"], "namespace": reference.get("namespace", "")}
     api_version = reference.get("apiVersion", "v1")
     return {"apiVersion": api_version, "kind": reference["kind"], "metadata": metadata}
-
-
-def namespace_of(obj: Object) -> str:
-    return str(obj["metadata"].get("namespace", ""))
 
 
 def is_namespace(obj: Object) -> bool:

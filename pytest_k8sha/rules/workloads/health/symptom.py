@@ -8,10 +8,9 @@ from dataclasses import KW_ONLY, dataclass
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.commands import command, options
-from pytest_k8sha.core.kubernetes.objects import group_of, name_of
+from pytest_k8sha.core.kubernetes.objects import group_of, name_of, namespace_of
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.core.safety.redact import MASK
-from pytest_k8sha.rules.workloads.health.state import namespace_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
