@@ -394,11 +394,15 @@ NAMES = {
     },
     "rules.lint.engine.structure": {"said": "describe_value"},
     "rules.lint.engine.text_edits": {"to_schedule": "systems.chaos_mesh.lint.legacy:to_schedule"},
+    "reports.evidence.nights": {"SARIF": "reports.evidence.night_exceptions:SARIF"},
     "reports.fixes.fix_plan": {"Step": "FixStep"},
     "reports.labels": {"seconds": "core.durations:format_duration"},
     "reports.nightly.installation": {"Object": "core.kubernetes.objects:Object"},
     "reports.nightly.outcome": {"Outcome": "NightOutcome"},
-    "reports.nightly.store": {"BucketStore": "systems.s3.record_stores:BucketStore"},
+    "reports.nightly.store": {
+        "BucketStore": "systems.s3.record_stores:BucketStore",
+        "SupportsListing": "disaster_recovery.continuity.index.writer:SupportsListing",
+    },
     "plugin.parallel.cluster_locks": {"Turns": "ClusterLocks"},
     "plugin.fixture_support.chaos_fixture": {
         "read": "plugin.fixture_support.chaos_arguments:read",

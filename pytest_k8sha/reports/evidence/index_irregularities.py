@@ -13,7 +13,7 @@ from pytest_k8sha.reports.labels import listed, plural
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from pytest_k8sha.reports.evidence.nights import NightlyRun, State
+    from pytest_k8sha.reports.evidence.night_runs import NightlyRun, State
     from pytest_k8sha.reports.evidence.period_summary import Summary
 
 NIGHT_STATES: dict[State, tuple[str, str]] = {

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from datetime import UTC, date, datetime
+from datetime import date
 from functools import cached_property
 from hashlib import sha256
-from itertools import groupby, islice
+from itertools import groupby
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
@@ -23,9 +23,9 @@ from pytest_k8sha.disaster_recovery.continuity.index import entries
 from pytest_k8sha.disaster_recovery.continuity.index.drills import GONE, REPLACED
 from pytest_k8sha.disaster_recovery.continuity.period import Period
 from pytest_k8sha.reports import threshold
-from pytest_k8sha.reports.evidence.night_coverage import Category, category
-from pytest_k8sha.reports.evidence.night_exceptions import SARIF, AppliedException, ExceptionLog
-from pytest_k8sha.reports.fields import moment
+from pytest_k8sha.reports.evidence.night_coverage import category
+from pytest_k8sha.reports.evidence.night_exceptions import AppliedException, ExceptionLog
+from pytest_k8sha.reports.evidence.night_runs import NightlyRun, State, find_runs
 from pytest_k8sha.reports.findings import offenders
 from pytest_k8sha.reports.history.suggestions import as_problems
 from pytest_k8sha.reports.history.tracker import Case, Tracker
@@ -34,8 +34,8 @@ from pytest_k8sha.reports.model import Digest, severity_rank
 from pytest_k8sha.reports.not_checked import prerequisites
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.continuity.index.reader import Index, IndexedRun
-    from pytest_k8sha.reports.model import ReportModel, Totals
+    from pytest_k8sha.disaster_recovery.continuity.index.reader import Index
+    from pytest_k8sha.reports.model import ReportModel
 
 _DECIDING_FIELDS = {
     "run.start": ("clusters", "namespaces", "teams", "tool_version"),
@@ -54,67 +54,6 @@ _DECIDING_FIELDS = {
 }
 """By kind of line, the fields that decide whether a run is complete, and which problems it has."""
 _FINDING_FIELDS = ("subject", "verdict", "code", "suggestion", "purpose")
-
-State = Literal[
-    "checked",
-    "incomplete run",
-    "abandoned run",
-    "damaged record",
-    "missing record",
-    "deleted by retention",
-    "only on a test cluster",
-    "no record",
-]
-
-
-@dataclass
-class NightlyRun:
-    """The run of one night on one cluster. ``reason`` says why it does not count as checked."""
-
-    cluster: str
-    started: datetime
-    paths: list[Path]
-    state: State = "checked"
-    reason: str = ""
-    on_test_cluster: bool = False
-    totals: Totals | None = None
-    coverage: Counter[Category] = field(default_factory=Counter)
-    needs: str = ""
-    """What the checks that were not evaluated would need."""
-    suggestions: list[tuple[str, str]] = field(default_factory=list)
-    """The check and the id of each suggestion."""
-    accepted: set[str] = field(default_factory=set)
-    """The ids of the findings that an exception accepted."""
-    has_open_checks: bool = False
-    """Whether a check left a subject without a verdict."""
-    filter_notice: str = ""
-    digests: list[Digest] = field(default_factory=list)
-    failed: frozenset[str] = frozenset()
-    """The ids of its failed findings."""
-    uid: str = ""
-    is_simulated: bool = False
-    listed: IndexedRun | None = None
-    """What the index of its store says. None for a night before the index."""
-    lacks_index: bool = False
-    """Whether its record belongs to an index that its store does not have."""
-
-    @property
-    def end(self) -> entries.RunEnd | None:
-        return self.listed.end if self.listed else None
-
-    @property
-    def left_out(self) -> int:
-        """How many checks of a full night it did not select."""
-        clusters = self.end.clusters if self.end else ()
-        return sum(len(entry.left_out) for entry in clusters if entry.name == self.cluster)
-
-    @property
-    def day(self) -> date:
-        return self.started.date()
-
-    @property
-    def sarif(self) -> Path:
-        return self.paths[0].with_name(SARIF)
 
 
 @dataclass(frozen=True)
@@ -243,13 +182,6 @@ class Nights:
         return gaps
 
 
-def _folder_time(folder: Path) -> datetime | None:
-    """Returns the time in the default name of a night's folder. None for another name."""
-    with suppress(ValueError):
-        return datetime.strptime(folder.name, "%Y%m%d-%H%M%S").replace(tzinfo=UTC)
-    return None
-
-
 def load(
     stores: Iterable[Path], period: Period, today: date, indexes: Sequence[Index] = ()
 ) -> Nights:
@@ -262,7 +194,10 @@ def load(
     folders = {store.resolve(): store for store in [*stores, *(index.store for index in indexes)]}
     stored = []
     for resolved, store in folders.items():
-        stored += _runs_of_store(store, index_of.get(resolved), nights, elapsed)
+        found = find_runs(store, index_of.get(resolved), elapsed)
+        stored += found.runs
+        nights.unlisted |= found.unlisted
+        nights.damaged |= dict.fromkeys(found.undated, "it cannot be read, so its date is unknown")
 
     nights.oldest_stored = min((run.day for run in stored), default=date.max)
     unread = [run for run in stored if run.day in elapsed]
@@ -282,78 +217,6 @@ def load(
 
     _read_exceptions(nights)
     return nights
-
-
-def _runs_of_store(
-    store: Path, index: Index | None, nights: Nights, period: Period
-) -> list[NightlyRun]:
-    """Returns the unread runs of all days: those that the index lists, and those before it."""
-    runs = list(_listed_runs(index)) if index else []
-    listed = {path for run in runs for path in run.paths}
-    others = [path for path in store.glob("nights/*/record-*.jsonl") if path not in listed]
-
-    for (folder, cluster), paths in _by_run(sorted(others)).items():
-        started = _start(paths[0]) or _folder_time(folder)
-        if index and folder not in index.earlier:
-            if started is None or started.date() in period:
-                nights.unlisted |= {path: _is_copy(path, index) for path in paths}
-        elif started is None:
-            nights.damaged[paths[0]] = "it cannot be read, so its date is unknown"
-        else:
-            runs.append(NightlyRun(cluster, started, paths))
-    return runs
-
-
-def _by_run(paths: Iterable[Path]) -> Mapping[tuple[Path, str], list[Path]]:
-    """Groups records by night and cluster. A lost cluster has a second record, which says why."""
-    pairs = []
-    for path in paths:
-        cluster = path.stem.removeprefix("record-").removesuffix(".lost")
-        pairs.append(((path.parent, cluster), path))
-    return grouped(pairs)
-
-
-def _listed_runs(index: Index) -> Iterator[NightlyRun]:
-    """Yields a run for each cluster of each night. One that needs no reading already has its state."""
-    for listed in index.runs:
-        if listed.is_drill:
-            continue
-
-        if listed.end:
-            paths = [listed.folder / record.file for record in listed.end.records]
-        else:
-            expected = {listed.folder / f"record-{name}.jsonl" for name in listed.clusters}
-            paths = sorted(expected.union(listed.folder.glob("record-*.jsonl")))
-
-        for (_, cluster), own in _by_run(paths).items():
-            run = NightlyRun(cluster, listed.started, own, listed=listed)
-            if listed.end is None:
-                run.state = "abandoned run"
-                run.reason = "it started, and the index does not have its end"
-            elif listed.folder in index.deleted and not all(path.exists() for path in own):
-                run.state = "deleted by retention"
-                run.reason = "the store keeps too few nights for this period"
-            yield run
-
-
-def _is_copy(path: Path, index: Index) -> bool:
-    """Whether the index lists a record with the same head."""
-    with suppress(UsageError):
-        head = hash_chain.read(path).head
-        ends = (run.end for run in index.runs if run.end)
-        return any(record.head == head for end in ends for record in end.records)
-    return False
-
-
-def _start(path: Path) -> datetime | None:
-    """Returns when a record began. None if it cannot be read."""
-    with suppress(UsageError):
-        reader = hash_chain.Reader(path)
-        for number, line in enumerate(islice(reader.lines, 3)):
-            # The time of a damaged line could move the night out of the period.
-            if len(reader.problems) <= number:
-                return moment(line["time"])
-    return None
 
 
 class _ClusterReader:

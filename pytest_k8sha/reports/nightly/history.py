@@ -9,13 +9,14 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock, temporary
 from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError
+from pytest_k8sha.disaster_recovery.continuity.index.writer import SupportsListing
 from pytest_k8sha.reports.history import page
 from pytest_k8sha.reports.history.build import build
 from pytest_k8sha.reports.history.nights import Sources
 from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.nightly.baseline import NIGHT, Baseline
 from pytest_k8sha.reports.nightly.night import record_key
-from pytest_k8sha.reports.nightly.store import FolderStore, Store, SupportsListing
+from pytest_k8sha.reports.nightly.store import FolderStore, Store
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.exceptions import Rule

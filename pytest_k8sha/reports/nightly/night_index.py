@@ -16,16 +16,16 @@ from pytest_k8sha.core.limits import LimitExceeded
 from pytest_k8sha.core.safety.redact import Redactor
 from pytest_k8sha.disaster_recovery.continuity import cluster_facts
 from pytest_k8sha.disaster_recovery.continuity.index import entries
-from pytest_k8sha.disaster_recovery.continuity.index.writer import IndexWriter
+from pytest_k8sha.disaster_recovery.continuity.index.writer import IndexWriter, SupportsListing
 from pytest_k8sha.reports.evidence.night_exceptions import SARIF, finding_name
 from pytest_k8sha.reports.exceptions import apply
 from pytest_k8sha.reports.findings import offenders
-from pytest_k8sha.reports.nightly.store import Store, SupportsListing
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import ReportModel
     from pytest_k8sha.reports.nightly.night import Night
     from pytest_k8sha.reports.nightly.outcome import NightOutcome
+    from pytest_k8sha.reports.nightly.store import Store
 
 
 class NightIndex:

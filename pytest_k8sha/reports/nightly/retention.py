@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.reports.nightly.store import SupportsListing
+from pytest_k8sha.disaster_recovery.continuity.index.writer import SupportsListing
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.nightly.night import Night

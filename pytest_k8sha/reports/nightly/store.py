@@ -6,7 +6,7 @@ import shutil
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import Protocol, runtime_checkable
+from typing import Protocol
 
 from pytest_k8sha.core import files, limits
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
@@ -30,14 +30,6 @@ class Store(Protocol):
 
     def delete(self, folder: str) -> None:
         """Deletes the objects below ``folder/``."""
-
-
-@runtime_checkable
-class SupportsListing(Protocol):
-    """An optional method of a store. Without it, the history has only the nights and clusters of the baseline."""
-
-    def list_keys(self, folder: str) -> list[str]:
-        """Returns the keys of the objects at any depth below ``folder/``."""
 
 
 RECORD_STORES: ExtensionPoint[tuple[str, Callable[[str], Store]]] = ExtensionPoint(

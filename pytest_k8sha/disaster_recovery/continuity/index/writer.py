@@ -44,8 +44,11 @@ class SupportsCreation(Protocol):
 
 
 @runtime_checkable
-class _SupportsListing(Protocol):
-    def list_keys(self, folder: str) -> list[str]: ...
+class SupportsListing(Protocol):
+    """An optional method of a store. Without it, the history has only the nights and clusters of the baseline."""
+
+    def list_keys(self, folder: str) -> list[str]:
+        """Returns the keys of the objects at any depth below ``folder/``."""
 
 
 class IndexWriter:
@@ -135,7 +138,7 @@ class IndexWriter:
         return tuple(sorted(folders))
 
     def _keys(self, folder: str) -> list[str]:
-        if not isinstance(self._store, _SupportsListing):
+        if not isinstance(self._store, SupportsListing):
             return []
         return self._store.list_keys(folder)
 

@@ -25,7 +25,7 @@ MEMORY = Rule(
     "LNT-124",
     "error",
     "A memory setting of a runtime or a server that does not fit the limit of its container",
-    "The container starts, and is killed when the program uses the memory that it was told it has. The rule reads the "
+    "The container starts, and is killed when the program uses the memory that its settings allow. The rule reads the "
     "heap size of the JVM and Node.js, `GOMEMLIMIT`, `DOTNET_GCHeapHardLimit`, and the main memory setting of "
     "memcached, Redis, Valkey, PostgreSQL, MySQL, MariaDB and MongoDB. It reports a setting that takes the whole "
     "limit or more, but `GOMEMLIMIT` may equal the limit. The finding does not count as broken.",
