@@ -7,8 +7,10 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.conditions import is_ready
-from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.image_names import program_of
+from pytest_k8sha.core.kubernetes.objects import namespace_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
 from pytest_k8sha.core.model import ObjectRef, Purpose
 from pytest_k8sha.rules.workloads.purposes import purpose_of
 
@@ -36,6 +38,7 @@ def skipped(
             yield Finding.skipped(workload, _NOT_READY, code="not-ready")
 
     yield from _confined_entry_points(source, nodes, namespaces)
+    yield from _confined_background_work(source, nodes, namespaces)
 
     for replica in source.replicas:
         if namespaces and replica.namespace not in namespaces:
@@ -71,6 +74,46 @@ def _confined_entry_points(
                 "run it on nodes in two or more zones"
             )
             yield Finding.skipped(workload, reason, code="entry-point-not-spread")
+
+
+def _confined_background_work(
+    source: Source, nodes: Collection[str], namespaces: Collection[str]
+) -> Iterator[Finding]:
+    """Names the CronJobs, and the workloads with a negative priority, that only one node or zone can run."""
+    for workload, constraints in _background_work(source):
+        if namespaces and namespace_of(workload) not in namespaces:
+            continue
+
+        possible = source.matching(*constraints)
+        place = _only_place(source, possible)
+        if place and possible.issubset(nodes):
+            reason = f"its pods can run only {place}, and their loss is not rehearsed"
+            yield Finding.skipped(workload, reason, code="background-work-confined")
+
+
+def _background_work(source: Source) -> Iterator[tuple[Object, list[Object]]]:
+    """Yields each active CronJob and each workload with a negative priority, with its node constraints."""
+    for cron_job in source.snapshot["cronjobs.batch"]:
+        if not value_at(cron_job, "spec.suspend"):
+            yield cron_job, [pod_spec_of(cron_job)]
+
+    replicas = {id(replica.pod): replica for replica in source.replicas}
+    for workload in source.inventory.scalable:
+        own = [replicas[id(pod)] for pod in source.inventory.pods_of(workload)]
+        workers = [replica for replica in own if replica.priority < 0 and not _is_idle(replica)]
+        if not workers:
+            continue
+
+        # The volumes of a StatefulSet are in several zones, and each of them confines only one pod.
+        own_constraints, *of_volumes = source.constraints(workers[0])
+        has_same_claims = all(replica.claims == workers[0].claims for replica in workers)
+        yield workload.obj, [own_constraints, *(of_volumes if has_same_claims else ())]
+
+
+def _is_idle(replica: Replica) -> bool:
+    """Whether a pod only reserves capacity for a node autoscaler."""
+    programs = map(program_of, replica.pod["spec"].get("containers") or ())
+    return all(program == "pause" for program in programs)
 
 
 def _serving_nodes(inventory: Inventory, workload: Workload) -> set[str]:

@@ -48,7 +48,7 @@ _NOT_ON_A_COPY = (
 """A rehearsal assumes that what these check works, such as storage and registries."""
 _CLUSTER_WIDE_CODES = ("control-plane", "too-few-nodes")
 """The graver one is first."""
-_UNJUDGED_CODES = {"not-ready", "entry-point-not-spread"}
+_UNJUDGED_CODES = {"not-ready", "entry-point-not-spread", "background-work-confined"}
 """A rehearsal skips these workloads, although they may not survive."""
 _CONTROL_PLANE = str(ObjectRef.for_name("control plane"))
 DEPENDS_ON = (_ZONES, _NODES, _LOAD, *_REAL_LOSSES, *_PLACEMENT, *_NOT_ON_A_COPY, "AVL-RUN-001")

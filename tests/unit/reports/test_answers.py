@@ -516,8 +516,9 @@ def test_a_dns_without_a_ready_pod_is_broken_and_not_accepted_with_a_single_pod(
     assert answers_of(model)[SURVIVAL].short is NO
 
 
-def test_an_entry_point_that_cannot_leave_its_node_prevents_a_yes(run_with):
-    skipped = finding("entry-point-not-spread", verdict="not evaluated")
+@pytest.mark.parametrize("code", ["entry-point-not-spread", "background-work-confined"])
+def test_a_workload_that_cannot_leave_its_node_prevents_a_yes(run_with, code):
+    skipped = finding(code, verdict="not evaluated")
     model = run_with(result("passed", "AVL-WIF-002", findings=[skipped]))
 
     answer = answers_of(model)[SURVIVAL]

@@ -19,6 +19,7 @@ from tests.unit.rules.workloads.test_restarts import Setup, codes, node, running
 
 READY = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
 GROUPS = {
+    "CronJob": "batch",
     "DaemonSet": "apps",
     "Deployment": "apps",
     "Job": "batch",
@@ -379,3 +380,41 @@ def test_a_daemon_set_that_serves_outside_clients_from_one_place_is_named(
     skipped = named(second_node, obj("Service", "edge", spec), *backends, nodes=["a", "a2", "b"])
 
     assert skipped == ({("DaemonSet shop/edge", "entry-point-not-spread")} if is_named else set())
+
+
+def cron_job(selector, **spec):
+    template = web(nodeSelector=selector)["spec"]["template"]
+    return obj("CronJob", "export", {"jobTemplate": {"spec": {"template": template}}, **spec})
+
+
+def low_priority_worker(selector, image="app:1"):
+    return owned(web(container={"image": image}, nodeSelector=selector, priority=-10), "a")
+
+
+@pytest.mark.parametrize(
+    ("objects", "expected"),
+    [
+        ([cron_job({ZONE: "a"})], {"CronJob shop/export"}),
+        ([cron_job({HOSTNAME: "b"})], {"CronJob shop/export"}),
+        ([cron_job({"kubernetes.io/os": "linux"})], set()),
+        ([cron_job({ZONE: "a"}, suspend=True)], set()),
+        (low_priority_worker({ZONE: "a"}), {"Deployment shop/web"}),
+        (low_priority_worker({}), set()),
+        (low_priority_worker({ZONE: "a"}, "registry.k8s.io/pause:3.10"), set()),
+    ],
+    ids=[
+        "CronJob in one zone",
+        "CronJob on one node",
+        "CronJob on any node",
+        "suspended CronJob",
+        "worker in one zone",
+        "worker on any node",
+        "placeholder in one zone",
+    ],
+)
+def test_background_work_that_only_one_node_or_zone_can_run_is_named(objects, expected):
+    second_node = obj("Node", "a2", {}, READY, namespace="", labels={HOSTNAME: "a2", ZONE: "a"})
+
+    skipped = named(second_node, *objects, nodes=["a", "a2", "b"])
+
+    assert {subject for subject, code in skipped if code == "background-work-confined"} == expected

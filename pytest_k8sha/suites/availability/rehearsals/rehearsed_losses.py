@@ -185,8 +185,11 @@ def judge_nodes(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     """Loses each node of a copy in turn. Nodes with the same labels, taints, size and pods share
     one scenario. Pods and the control plane are judged as in AVL-WIF-001.
 
-    Both checks skip a DaemonSet that serves outside clients from only one node or zone. It is then
-    not known whether the cluster survives.
+    Both checks skip these workloads, and it is then not known whether the cluster survives:
+
+    - A DaemonSet that serves outside clients from only one node or zone.
+    - A CronJob, or a workload with a negative priority, that only one node or zone can run.
+      Suspended CronJobs and pods that only run `pause` do not count, nor do a CronJob's volumes.
     """
     _rehearse_and_judge(judge, sweep, scenarios.nodes(sweep.source.snapshot), namespaces)
 
