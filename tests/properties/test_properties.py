@@ -24,13 +24,16 @@ SAMPLED_SETUPS = 5
 
 
 def sample():
-    """Returns a few good set-ups, with one mutant of each."""
+    """Returns a few good set-ups, with one mutant of each, and a mutant of the workloads."""
     generator = random.Random(SEED)  # noqa: S311 - not a secret
     chosen = []
     for setup in generator.sample(QUICK_SETUPS, SAMPLED_SETUPS):
         good, *mutants = (case for case in CASES if case.setup is setup)
         chosen += [good, generator.choice(mutants)]
-    return chosen
+
+    # Most checks share the fixtures of this set-up.
+    of_workloads = [case for case in CASES if case.setup.name == "workloads" and case.mutant]
+    return [*chosen, generator.choice(of_workloads)]
 
 
 def marked_cases():

@@ -99,6 +99,8 @@ class RecordedCase:
             error = caught
 
         verdict, reason = judge.conclude(error)
+        # As in a record, a check that went on without a kind is unfinished.
+        error = judge.gaps.ending(error)
         return Outcome(verdict, reason, judge.findings, error, replay.resources, replay.objects)
 
 
@@ -146,6 +148,7 @@ def _restore_plan(case):
 
 
 FIXTURES = {
+    "_observing_judge": lambda judge: judge,
     "cluster": lambda lab: reader(lab.cluster),
     "namespaces": lambda: [],  # noqa: PIE807 - a fixture needs a signature
     "k8sha_options": lambda request: Options.of(request.config),
