@@ -10,7 +10,7 @@ import click
 
 from ci.runner import history
 from ci.runner.lane_run import LaneRun, counts, end
-from ci.runner.lanes import ROOT, Lane
+from ci.runner.lanes import MACHINE, ROOT, Lane
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.runtime.processes import usable_cores
 
@@ -120,9 +120,8 @@ class Scheduler:
             elif not self._has_begun(lane.after):
                 ready[self.lanes[lane.after]] = None
         begun = []
-        for lane in list(ready):
-            if self._has_room(lane, list(ready)):
-                del ready[lane]
+        for lane in ready:
+            if self._has_room(lane, [other for other in waiting if other not in begun]):
                 begun.append(lane)
                 self._begin(lane)
         return begun
@@ -134,16 +133,21 @@ class Scheduler:
             run.stop()
         end(runs)
 
-    def _has_room(self, lane: Lane, ready: list[Lane]) -> bool:
+    def _has_room(self, lane: Lane, waiting: list[Lane]) -> bool:
         """Narrow lanes leave room for a wide one, which would else wait until all of them are over."""
         running = [run.lane for run in self._running]
         if lane.port and any(other.port == lane.port for other in running):
             return False
         if lane.needs_kind and sum(other.needs_kind for other in running) >= CORES:
             return False
+
         free = PLACES - sum(other.places for other in running)
-        if all(other.places <= 1 for other in (lane, *running)):
-            free -= max((other.places for other in ready if other.places > 1), default=0)
+        # The wide lane may need what a lane of the machine installs.
+        if lane.places <= 1 and lane.group != MACHINE:
+            # A wide lane that runs now may end first, and the next one then needs its places.
+            narrow = sum(other.places for other in running if other.places <= 1)
+            widest = max((other.places for other in waiting if other.places > 1), default=0)
+            free = min(free, PLACES - narrow - widest)
         return min(lane.places, PLACES) <= free
 
     def _begin(self, lane: Lane) -> None:

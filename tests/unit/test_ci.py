@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 
 from ci.runner import history, lanes, rotation
+from ci.runner.__main__ import select_optional
 from ci.runner.lane_run import LaneRun
 from ci.runner.lanes import Lane
 from ci.runner.scheduler import Scheduler
@@ -109,6 +110,16 @@ def test_a_lane_whose_code_has_changed_is_preferred() -> None:
             known.values(), commits, ["tests/kind/databases/test_mysql.py"]
         )
         assert known["mysql"] in preferred
+
+
+def test_the_widest_optional_lane_is_the_first(tmp_path):
+    scheduler = Scheduler(lanes.load(), history.History(tmp_path / "runs"), tmp_path / "lanes")
+
+    optional = select_optional(scheduler, minutes=1, limit=2)
+
+    widths = [max(lane.places, 1) for lane, seconds in optional.items() if seconds == 120]
+    assert widths[0] > widths[-1]
+    assert widths == sorted(widths, reverse=True)
 
 
 def test_lanes_go_by_name_and_group() -> None:
@@ -396,6 +407,36 @@ def test_narrow_lanes_leave_room_for_a_wide_one(
         mixed.values()
     )
     assert re.findall(r"(\w) begins", capsys.readouterr().out) == ["a", "d", "b", "c"]
+
+
+def test_no_narrow_lane_delays_one_that_needs_the_whole_machine(tmp_path, monkeypatch, capsys):
+    """The narrow lane would fit beside the first one, and would then keep two places idle."""
+    monkeypatch.setattr("ci.runner.scheduler.PLACES", 3)
+    places = {"first": 2, "narrow": 1, "whole": 3}
+    mixed = {
+        name: Lane(name, "", "any", 1, command=("true",), places=count)
+        for name, count in places.items()
+    }
+    scheduler = Scheduler(mixed, history.History(tmp_path / "runs"), tmp_path / "lanes", 120)
+
+    scheduler.run(mixed.values())
+
+    assert re.findall(r"(\w+) begins", capsys.readouterr().out) == ["first", "whole", "narrow"]
+
+
+def test_a_wide_lane_keeps_its_places_while_its_programs_are_installed(
+    tmp_path, monkeypatch, capsys
+):
+    monkeypatch.setattr("ci.runner.scheduler.PLACES", 3)
+    installer = Lane("installer", "", "machine", 1, command=("true",))
+    wide = Lane("wide", "", "any", 1, command=("true",), places=3, after="installer")
+    narrow = Lane("narrow", "", "any", 1, command=("true",))
+    runs = history.History(tmp_path / "runs")
+    scheduler = Scheduler({"installer": installer}, runs, tmp_path / "lanes", 120)
+
+    scheduler.run([wide, narrow])
+
+    assert re.findall(r"(\w+) begins", capsys.readouterr().out) == ["installer", "wide", "narrow"]
 
 
 def test_a_lane_that_hangs_is_ended(lane: Lane, tmp_path: Path) -> None:
