@@ -97,6 +97,11 @@ def _rehearsed(observed: RunObservations, standbys: list[StandbyView]) -> Iterat
         )
         yield not_known(fact, Basis.REHEARSED)
 
+    # A standby that scales too slowly is overloaded by the first requests.
+    small = sum(row.needs_scale_up for standby in standbys for row in standby.workloads)
+    if small:
+        scheduled += f", {small:,} only after a scale-up that was not timed"
+
     fact = f"{scheduled}; DNS and the contents of volumes were not compared"
     yield RunAnswer(ShortAnswer.YES, fact, Basis.REHEARSED)
 

@@ -48,6 +48,11 @@ class StandbyWorkload:
     def label(self) -> str:
         return _LABELS[self.verdict]
 
+    @property
+    def needs_scale_up(self) -> bool:
+        """Whether it has fewer replicas in the standby than in the primary."""
+        return self.standby_replicas is not None and self.standby_replicas < (self.replicas or 0)
+
 
 @dataclass(frozen=True)
 class StandbyPair:

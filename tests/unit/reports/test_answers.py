@@ -361,6 +361,18 @@ def test_takeover_applies_to_a_database_standby_with_its_own_workload(run_with, 
     assert answers_of(model)[TAKEOVER].short is NOT_KNOWN
 
 
+@pytest.mark.parametrize(("standby_replicas", "is_named"), [(2, True), (18, False)])
+def test_a_yes_says_if_the_standby_must_scale_up_first(run_with, standby_replicas, is_named):
+    rehearsal = standby()
+    for row in rehearsal["tables"]["standby workloads"]:
+        row.update(replicas=18, standby_replicas=standby_replicas)
+
+    answer = answers_of(run_with(rehearsal))[TAKEOVER]
+
+    assert answer.short is YES
+    assert ("scale-up" in answer.fact) is is_named
+
+
 def test_a_standby_that_was_only_inferred_gets_no_yes(run_with):
     assert answers_of(run_with(standby(is_declared=False)))[TAKEOVER].short is NOT_KNOWN
 
