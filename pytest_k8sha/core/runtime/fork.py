@@ -38,6 +38,12 @@ def start(main: Callable[[], None], *, stdout: int, close: IO[bytes] | None) -> 
         os._exit(code)
 
 
+def wait(pid: int) -> int:
+    """Waits until the child has ended, and returns its exit code."""
+    _, status = os.waitpid(pid, 0)
+    return os.waitstatus_to_exitcode(status)
+
+
 def _flush() -> None:
     for stream in filter(None, (sys.stdout, sys.stderr)):
         with suppress(OSError, ValueError):

@@ -7,9 +7,9 @@ import os
 import signal
 import subprocess  # noqa: TID251 - this is the one place
 import sys
-import threading
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -17,6 +17,7 @@ from pytest_k8sha.core import clock, commands
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable
 from pytest_k8sha.core.network import api_only
 from pytest_k8sha.core.runtime import fork, preexec, signals
+from pytest_k8sha.core.runtime.signal_forwarding import SignalForwarder
 
 if TYPE_CHECKING:
     from pwd import struct_passwd
@@ -437,15 +438,6 @@ LATE = 1.0
 """Seconds between a SIGINT that may have reached only this process and the SIGTERM sent to the program."""
 
 
-def _in_foreground() -> bool:
-    """Whether a Ctrl-C at this process's terminal reaches it, and with it each program that it has started."""
-    try:
-        with Path("/dev/tty").open() as terminal:
-            return os.tcgetpgrp(terminal.fileno()) == os.getpgrp()
-    except OSError:
-        return False
-
-
 def interactive(
     argv: Sequence[str | Path],
     *,
@@ -467,7 +459,10 @@ def interactive(
     """
     api_only.admit_program(argv)
     stdout = sys.stderr.fileno() if stdout_to_stderr else None
-    with contextlib.closing(Watchdog()) as watchdog:
+
+    # The handlers come first: the program can be running, and be interrupted, before its pid is known here.
+    with contextlib.closing(Watchdog()) as watchdog, SignalForwarder(LATE) as forwarder:
+        wait: Callable[[], int]
         if main is None:
             popen = subprocess.Popen(
                 [str(argument) for argument in argv],
@@ -477,45 +472,16 @@ def interactive(
                 pass_fds=tuple(pass_fds),
             )
             watchdog.watch(popen.pid)
-            return _forward_signals(popen.send_signal, meanwhile, popen.wait)
+            forwarder.forward_to(popen.send_signal)
+            wait = popen.wait
+        else:
+            child_main = partial(forwarder.run_in_fork, main)
+            pid = fork.start(child_main, stdout=stdout or 1, close=watchdog.pipe)
+            forwarder.forward_to(watchdog.watch(pid).signal)
+            wait = partial(fork.wait, pid)
 
-        pid = fork.start(main, stdout=stdout or 1, close=watchdog.pipe)
-        program = watchdog.watch(pid)
-        return _forward_signals(
-            program.signal, meanwhile, lambda: os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
-        )
-
-
-def _forward_signals(
-    send: Callable[[int], object], meanwhile: Callable[[], None], wait: Callable[[], int]
-) -> tuple[int, bool]:
-    """Passes signals to ``send`` during ``meanwhile`` and ``wait``. Returns the exit code, and whether a
-    signal arrived.
-    """
-    interrupted = False
-
-    def forward(number: int, _: object) -> None:
-        nonlocal interrupted
-        interrupted = True
-        if number != signal.SIGINT:
-            send(number)
-        elif not _in_foreground():
-            late = threading.Timer(LATE, send, [signal.SIGTERM])
-            late.daemon = True
-            late.start()
-
-    handled = (signal.SIGINT, *signals.ENDS)
-    before = {
-        signal_number: signal.signal(signal_number, forward)
-        for signal_number in handled
-        if signal.getsignal(signal_number) is not signal.SIG_IGN
-    }
-    try:
         try:
             meanwhile()
         finally:
             code = wait()
-        return code, interrupted
-    finally:
-        for number, handler in before.items():
-            signal.signal(number, handler)
+        return code, forwarder.interrupted

@@ -65,6 +65,26 @@ except KeyboardInterrupt:
     sys.exit(130)
 """
 
+NEW_PROCESS_AND_FORK = [
+    "[sys.executable, 'program']",
+    "[], main=lambda: exec(open('program').read(), {})",
+]
+
+SIGNALLED_AT_START = """
+import signal
+watch = processes.Watchdog.watch
+
+def watch_after_signal(watchdog, pid):
+    program = watch(watchdog, pid)
+    until("begun")
+    signal.raise_signal({number})
+    return program
+
+processes.Watchdog.watch = watch_after_signal
+code, interrupted = processes.interactive({call})
+sys.exit(0 if interrupted and Path("undone").exists() else 1)
+"""
+
 HELPED = """
 with Interruption() as told:
     told.hold()
@@ -174,9 +194,7 @@ def test_helpers_are_out_of_reach_of_the_terminal(tmp_path: Path, send: signal.S
 
 @pytest.mark.parametrize("number", ALL)
 @pytest.mark.parametrize("reach", [os.kill, os.killpg])
-@pytest.mark.parametrize(
-    "call", ["[sys.executable, 'program']", "[], main=lambda: exec(open('program').read(), {})"]
-)
+@pytest.mark.parametrize("call", NEW_PROCESS_AND_FORK)
 def test_a_signalled_parent_lets_its_program_end(
     tmp_path: Path, number: signal.Signals, reach: Callable[[int, int], None], call: str
 ) -> None:
@@ -198,6 +216,18 @@ def test_a_signalled_parent_lets_its_program_end(
     child.goes_on("let-go")
     assert child.ends() == 8, child.log.read_text()
     assert (tmp_path / "undone").exists()
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+@pytest.mark.parametrize("call", NEW_PROCESS_AND_FORK)
+def test_a_signal_during_the_start_of_a_program_is_forwarded(tmp_path, number, call):
+    """On a busy machine, the program can run for a while before its parent continues."""
+    (tmp_path / "program").write_text(HEAD + BEGINS)
+    (tmp_path / "let-go").touch()
+
+    child = Child(tmp_path, SIGNALLED_AT_START.format(number=int(number), call=call))
+
+    assert child.ends() == 0, child.log.read_text()
 
 
 @pytest.mark.parametrize("number", ALL)
