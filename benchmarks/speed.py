@@ -198,13 +198,15 @@ class Benchmark:
         if not self.baseline:
             return
 
-        theirs = self.baseline.k8sha(*arguments)
-        whole = f"the whole check of {self.baseline.commit}"
-        wall = ours.wall_until_text / theirs.wall
+        theirs = self.baseline.k8sha(*arguments, text=FIRST_ENTRY)
+        commit = self.baseline.commit
+        wall = ours.wall_until_text / theirs.wall_until_text
         cpu = ours.cpu / theirs.cpu
-        print(f"  the list: {wall:.2f} times the wall time of {whole} ({theirs.wall:.2f} s)")
         print(
-            f"  with the patches: {cpu:.2f} times the CPU time of {whole} ({theirs.cpu:.2f} CPU s)"
+            f"  the list: {wall:.2f} times the wall time of {commit} ({theirs.wall_until_text:.2f} s)"
+        )
+        print(
+            f"  with the patches: {cpu:.2f} times the CPU time of {commit} ({theirs.cpu:.2f} CPU s)"
         )
         self.compare_verdicts(self.baseline)
 
