@@ -67,8 +67,8 @@ def _confined_entry_points(
             continue
 
         serving = _serving_nodes(inventory, workload)
-        place = _only_place(source, serving)
-        if place and serving.issubset(nodes):
+        place = _only_lost_place(source, serving, nodes)
+        if place:
             reason = (
                 f"it serves outside clients only {place}, and the pods of a DaemonSet do not move; "
                 "run it on nodes in two or more zones"
@@ -85,8 +85,8 @@ def _confined_background_work(
             continue
 
         possible = source.matching(*constraints)
-        place = _only_place(source, possible)
-        if place and possible.issubset(nodes):
+        place = _only_lost_place(source, possible, nodes)
+        if place:
             reason = f"its pods can run only {place}, and their loss is not rehearsed"
             yield Finding.skipped(workload, reason, code="background-work-confined")
 
@@ -97,10 +97,17 @@ def _background_work(source: Source) -> Iterator[tuple[Object, list[Object]]]:
         if not value_at(cron_job, "spec.suspend"):
             yield cron_job, [pod_spec_of(cron_job)]
 
-    replicas = {id(replica.pod): replica for replica in source.replicas}
+    background = {
+        id(replica.pod): replica
+        for replica in source.replicas
+        if replica.priority < 0 and not _is_placeholder(replica)
+    }
+    if not background:
+        return
+
     for workload in source.inventory.scalable:
-        own = [replicas[id(pod)] for pod in source.inventory.pods_of(workload)]
-        workers = [replica for replica in own if replica.priority < 0 and not _is_idle(replica)]
+        pods = source.inventory.pods_of(workload)
+        workers = [background[id(pod)] for pod in pods if id(pod) in background]
         if not workers:
             continue
 
@@ -110,7 +117,7 @@ def _background_work(source: Source) -> Iterator[tuple[Object, list[Object]]]:
         yield workload.obj, [own_constraints, *(of_volumes if has_same_claims else ())]
 
 
-def _is_idle(replica: Replica) -> bool:
+def _is_placeholder(replica: Replica) -> bool:
     """Whether a pod only reserves capacity for a node autoscaler."""
     programs = map(program_of, replica.pod["spec"].get("containers") or ())
     return all(program == "pause" for program in programs)
@@ -128,8 +135,13 @@ def _serving_nodes(inventory: Inventory, workload: Workload) -> set[str]:
     return {pod["spec"].get("nodeName", "") for pod in pods if is_ready(pod)}
 
 
-def _only_place(source: Source, nodes: Collection[str]) -> str:
-    """Names the one node or zone of these nodes. Empty if they have several, or if the cluster has no other."""
+def _only_lost_place(source: Source, nodes: Collection[str], lost: Collection[str]) -> str:
+    """Names the one node or zone of these nodes, if all of them are lost.
+
+    Empty if they have several, or if the cluster has no other.
+    """
+    if not set(nodes).issubset(lost):
+        return ""
     if len(nodes) == 1 and len(source.nodes) > 1:
         return f"on node {min(nodes)}"
 
