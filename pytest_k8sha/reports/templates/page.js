@@ -101,7 +101,9 @@
       const [first] = matches;
       const kind = $(".kind", node);
       const rest = matches.length > 1 ? ` (and ${number(matches.length - 1)} more)` : "";
-      $(".e-title", node).textContent = node.id.startsWith("todo-") && matches.length < all.length ? first.title + rest : title;
+      const isNarrowed = node.id.startsWith("todo-") && matches.length < all.length;
+      $(".e-title", node).textContent = isNarrowed ? first.title + rest : title;
+      $(".e-affected", node)?.toggleAttribute("hidden", isNarrowed);
       if (kind) {
         // The entry's own label can be more specific than that of its consequence.
         const className = `kind kind-${first.urgency}`;

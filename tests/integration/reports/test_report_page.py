@@ -214,13 +214,29 @@ def test_search_and_links_reach_each_of_10000_problems(visit: Visitor, tmp_path:
     )
 
 
-def test_the_filter_of_a_team_shows_the_root_cause_that_affects_it(
-    visit: Visitor, tmp_path: Path
-) -> None:
-    model = reports.load([problem_sample.write(tmp_path / "record.jsonl")])
+def model_with_root_cause(folder):
+    model = reports.load([problem_sample.write(folder / "record.jsonl")])
     cause = RootCause("too-few-nodes", "1 more node would be enough", "Add a node.")
     result = next(result for result in model.results if result.check == "AVL-WRK-001")
     result.findings = tuple(replace(finding, caused_by=cause) for finding in result.findings)
+    return model
+
+
+def test_the_affected_workloads_are_below_the_title_of_their_root_cause(visit, tmp_path):
+    page = visit(html.write(html.render(model_with_root_cause(tmp_path)), tmp_path))
+
+    entry = page.locator(".entry:has(.e-affected)")
+    assert entry.count() == 1
+
+    title = entry.locator(".e-title").bounding_box()
+    affected = entry.locator(".e-affected").bounding_box()
+    assert affected["y"] >= title["y"] + title["height"]
+
+
+def test_the_filter_of_a_team_shows_the_root_cause_that_affects_it(
+    visit: Visitor, tmp_path: Path
+) -> None:
+    model = model_with_root_cause(tmp_path)
     (combined,) = (problem for problem in problems(model) if problem.parts)
     page = visit(html.write(html.render(model), tmp_path))
 
