@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from pytest_k8sha.core.kubernetes.conditions import is_outdated
+from pytest_k8sha.core.kubernetes.conditions import is_condition_false, is_outdated
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.quantity import scaled
 
@@ -96,6 +96,11 @@ def _has_current_status(workload: Mapping[str, Any]) -> bool:
     return has_status and not is_outdated(workload)
 
 
+def is_stalled(workload: Mapping[str, Any]) -> bool:
+    """Whether a Deployment has exceeded its progress deadline, or cannot create its new ReplicaSet."""
+    return workload.get("kind") == "Deployment" and is_condition_false(workload, "Progressing")
+
+
 def is_manual(workload: Mapping[str, Any]) -> bool:
     """Whether a new template replaces no pod, because the workload is paused or has the OnDelete strategy."""
     return bool(value_at(workload, "spec.paused")) or is_on_delete(workload)
@@ -112,6 +117,21 @@ def partition_of(workload: Mapping[str, Any]) -> int:
     return partition if isinstance(partition, int) else 0
 
 
+def effective_partition(workload: Mapping[str, Any]) -> int:
+    """Returns how many pods of a StatefulSet are recreated with the old template; 0 for other kinds.
+
+    If the strategy has only its type, those are the pods that the rollout has not reached yet.
+
+    Source: `newVersionedStatefulSetPod` in pkg/controller/statefulset.
+    """
+    if value_at(workload, "spec.updateStrategy") != {"type": "RollingUpdate"}:
+        return partition_of(workload)
+
+    if value_at(workload, "status.currentRevision") == value_at(workload, "status.updateRevision"):
+        return 0
+    return value_at(workload, "status.currentReplicas") or 0
+
+
 def ordinal_of(pod: Mapping[str, Any]) -> int:
     """Returns the number at the end of the name of a StatefulSet's pod; 0 if there is none."""
     suffix = pod["metadata"]["name"].rpartition("-")[2]
@@ -124,7 +144,7 @@ def is_below_partition(stateful_set: Mapping[str, Any], ordinal: int) -> bool:
     Source: `newVersionedStatefulSetPod` in pkg/controller/statefulset, which counts from the first ordinal.
     """
     first: int = value_at(stateful_set, "spec.ordinals.start") or 0
-    return ordinal < first + partition_of(stateful_set)
+    return ordinal < first + effective_partition(stateful_set)
 
 
 def uses_recreate(spec: Mapping[str, Any]) -> bool:

@@ -192,7 +192,8 @@ def check_objects(restarts: Restarts, judge: Judge) -> None:
     - If there is no such pod, the template is used. A violation that a mutating webhook could
       correct is then inconclusive.
     - The pods of a paused Deployment, and those below a StatefulSet's partition, are judged by the
-      earlier template that recreates them.
+      earlier template that recreates them. So are the old pods of a Deployment that has exceeded
+      its progress deadline, and of a StatefulSet whose `RollingUpdate` strategy has no parameters.
     - LimitRanges, the RuntimeClass and the default PriorityClass count as they are today.
     """
     restarts.apply(judge, partial(required_objects.objects, restarts.lookup))

@@ -1,4 +1,4 @@
-"""The pods that a controller recreates from an earlier template, while a rollout is paused or has a partition."""
+"""The pods that a controller recreates from an earlier template, while a rollout is paused, stalled or partitioned."""
 
 from __future__ import annotations
 
@@ -9,7 +9,13 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_templates import template_of
-from pytest_k8sha.core.kubernetes.rollouts import is_below_partition, ordinal_of, partition_of
+from pytest_k8sha.core.kubernetes.rollouts import (
+    effective_partition,
+    is_below_partition,
+    is_stalled,
+    ordinal_of,
+    partition_of,
+)
 from pytest_k8sha.rules.workloads.objects import newest
 from pytest_k8sha.rules.workloads.restarts.next_pods import is_same_template
 
@@ -63,13 +69,27 @@ def replacement_pods(inventory: Inventory, current: NextPod) -> ReplacementPods:
     workload = current.workload
     if workload.builtin and value_at(workload.obj, "spec.paused"):
         return _of_paused_deployment(inventory, current)
-    if workload.builtin and partition_of(workload.obj):
+    if workload.builtin and is_stalled(workload.obj):
+        _, of_earlier = _of_replica_sets(inventory, current, "stalled")
+        return ReplacementPods([current, *of_earlier])
+    if workload.builtin and effective_partition(workload.obj):
         return _of_partitioned_stateful_set(current)
     return ReplacementPods([current])
 
 
 def _of_paused_deployment(inventory: Inventory, current: NextPod) -> ReplacementPods:
     """Each ReplicaSet that has replicas replaces its own pods."""
+    of_current, of_earlier = _of_replica_sets(inventory, current, "paused")
+    if not of_current and not of_earlier:
+        reason = "its rollout is paused, and no ReplicaSet with replicas was found"
+        return ReplacementPods([current], skipped=[current.skipped(reason)])
+    return ReplacementPods([*of_current, *of_earlier], unused=None if of_current else current)
+
+
+def _of_replica_sets(
+    inventory: Inventory, current: NextPod, state: str
+) -> tuple[list[NextPod], list[NextPod]]:
+    """Returns the next pods of the ReplicaSets that have replicas: of the current template, and of earlier ones."""
     of_current = []
     of_earlier = []
     for replica_set in inventory.replica_sets:
@@ -85,13 +105,10 @@ def _of_paused_deployment(inventory: Inventory, current: NextPod) -> Replacement
         if is_same_template(template, current.template):
             of_current.append(next_pod)
         else:
-            origin = f"the rollout is paused, so ReplicaSet {name_of(replica_set)} recreates pods"
+            origin = f"the rollout is {state}, so ReplicaSet {name_of(replica_set)} recreates pods"
             of_earlier.append(replace(next_pod, earlier_origin=origin))
 
-    if not of_current and not of_earlier:
-        reason = "its rollout is paused, and no ReplicaSet with replicas was found"
-        return ReplacementPods([current], skipped=[current.skipped(reason)])
-    return ReplacementPods([*of_current, *of_earlier], unused=None if of_current else current)
+    return of_current, of_earlier
 
 
 def _of_partitioned_stateful_set(current: NextPod) -> ReplacementPods:
@@ -113,7 +130,8 @@ def _of_partitioned_stateful_set(current: NextPod) -> ReplacementPods:
     if partition_of(stateful_set) < current.workload.replicas:
         result = ReplacementPods([replace(current, pods=others)])
 
-    origin = f"pods below the partition are recreated with revision {revision}"
+    which = "below the partition" if partition_of(stateful_set) else "that are not updated yet"
+    origin = f"pods {which} are recreated with revision {revision}"
     samples = [p for p in current.pods if labels_of(p).get("controller-revision-hash") == revision]
     if not samples:
         result.skipped.append(current.skipped(f"{origin}, and no pod shows its template"))

@@ -81,6 +81,13 @@ def paused(old, new):
     ]
 
 
+def stalled(old, new):
+    deployment, *owned = paused(old, new)
+    del deployment["spec"]["paused"]
+    deployment["status"] = {"conditions": [{"type": "Progressing", "status": "False"}]}
+    return [deployment, *owned]
+
+
 def partitioned(old, new, replicas=1, revision="old"):
     stateful_set, pod = running(
         {"metadata": {"labels": {"controller-revision-hash": revision}}}, **old
@@ -99,7 +106,7 @@ def sandboxed(admitted=None, **class_fields):
     return [*running({"spec": admitted or {}}, runtimeClassName="sandbox"), runtime_class]
 
 
-@pytest.mark.parametrize("rollout", [paused, partitioned])
+@pytest.mark.parametrize("rollout", [paused, stalled, partitioned])
 @pytest.mark.parametrize(
     ("old", "new", "expected"),
     [(LARGE, SMALL, "quota"), (SMALL, LARGE, "quota"), (SMALL, SMALL, "passed")],
@@ -118,6 +125,34 @@ def test_a_pod_below_the_partition_keeps_its_selector_but_not_its_node(selector,
     assert run(NODES, TAINTED, node("b"), *partitioned({"nodeSelector": selector}, SMALL)) == [
         expected
     ]
+
+
+def test_a_rollout_that_progresses_is_judged_by_its_new_template():
+    """Its old pods are about to be replaced."""
+    deployment, *owned = stalled(LARGE, SMALL)
+    deployment["status"]["conditions"][0]["status"] = "True"
+
+    assert run(ADMISSION, QUOTA, deployment, *owned) == ["passed"]
+
+
+def test_a_stalled_rollout_ignores_a_replica_set_without_replicas():
+    """That ReplicaSet recreates no pod."""
+    deployment, replica_set, _ = stalled(LARGE, SMALL)
+    replica_set["spec"]["replicas"] = 0
+
+    assert run(ADMISSION, QUOTA, deployment, replica_set) == ["passed"]
+
+
+@pytest.mark.parametrize(
+    ("parameters", "expected"), [({}, "quota"), ({"rollingUpdate": {"partition": 0}}, "passed")]
+)
+def test_a_stateful_set_without_update_parameters_recreates_old_pods(parameters, expected):
+    """The API server does not add them to a strategy that has only a type."""
+    stateful_set, pod = partitioned(LARGE, SMALL, replicas=3)
+    stateful_set["spec"]["updateStrategy"] = {"type": "RollingUpdate", **parameters}
+    stateful_set["status"]["currentReplicas"] = 2
+
+    assert run(ADMISSION, QUOTA, stateful_set, pod) == [expected]
 
 
 def test_a_revision_without_a_pod_is_skipped():
