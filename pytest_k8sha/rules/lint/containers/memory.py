@@ -1,4 +1,4 @@
-"""Compares the memory that a runtime is told to use with the limit of its container.
+"""Compares the memory that a runtime is configured to use with the limit of its container.
 
 This module knows the language runtimes. A system reports the settings of its server through `above_limit`.
 """
@@ -36,6 +36,12 @@ MIB = 2**20
 
 _SIZE = re.compile(r"([0-9]{1,15}(?:\.[0-9]{1,9})?) ?(?:([kmgt])i?)?(b?)", re.IGNORECASE)
 _JVM_OVERRIDE = "_JAVA_OPTIONS"
+_JVM_DEFAULTS = ("JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS")
+"""The variables that the JVM reads before its command line."""
+_JAVA_COMMAND = re.compile(
+    r"(?<![^\s/])java((?:[\s\\]+(?:(?:-cp|-classpath|--class-path) |-)[^\s\\]+)+)"
+)
+"""Captures the options of ``java``. What follows the main class or the JAR file is for the program."""
 _JVM_HEAP = re.compile(r"(?<![\w-])(-Xmx|-XX:MaxHeapSize)=?(\S+)")
 _HEAP_OPTIONS = (
     (_JVM_HEAP, 1),
@@ -172,9 +178,21 @@ def _overriding_jvm_heap(container: Container) -> MemorySetting | None:
     return next(_in_variable(container, _JVM_OVERRIDE, options), None)
 
 
+def _is_overridden(container: Container, variable: str) -> bool:
+    """Whether the command line of ``java`` overrides the heap size in a variable."""
+    if variable not in _JVM_DEFAULTS:
+        return False
+
+    command = " ".join(container.argv)
+    if variable in command:
+        return False  # the command may repeat the variable after its own options
+    return any(_JVM_HEAP.search(options) for options in _JAVA_COMMAND.findall(command))
+
+
 def _runtime_settings(container: Container) -> Iterator[MemorySetting]:
     for name, value in container.constants.items():
-        yield from _in_variable(container, name, str(value))
+        if not _is_overridden(container, name):
+            yield from _in_variable(container, name, str(value))
 
     if container.argv:
         field = "args" if container.spec.get("args") else "command"

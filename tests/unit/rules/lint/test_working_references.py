@@ -156,6 +156,14 @@ def test_a_memory_setting_must_fit_the_limit(shop, image, setting, too_much, fit
         ("_JAVA_OPTIONS", "-XX:MaxRAMPercentage=100", ["java", "-Xmx64m"], ""),
         ("_JAVA_OPTIONS", "-Xmx1g", ["sh", "-c", "unset _JAVA_OPTIONS; java -Xmx64m"], ""),
         ("JAVA_TOOL_OPTIONS", "-Xmx1g", ["java", "-Xmx64m"], ""),
+        ("JAVA_TOOL_OPTIONS", "-Xmx64m", ["java", "-Xmx1g"], "error"),
+        ("JDK_JAVA_OPTIONS", "-Xmx64m", ["sh", "-c", "exec /bin/java -Xmx1g -jar a.jar"], "error"),
+        ("JAVA_TOOL_OPTIONS", "-Xmx64m", ["java", "-cp", "lib", "-Xmx1g", "Main"], "error"),
+        ("JAVA_TOOL_OPTIONS", "-Xmx64m", ["java", "-jar", "a.jar", "-Xmx1g"], ""),
+        ("JAVA_TOOL_OPTIONS", "-Xmx64m", ["java", "-XX:MaxRAMPercentage=100"], ""),
+        ("JAVA_TOOL_OPTIONS", "-Xmx64m", ["sh", "-c", "java -Xmx1g $JAVA_TOOL_OPTIONS Main"], ""),
+        ("JAVA_TOOL_OPTIONS", "-Xmx64m", ["start.sh", "-Xmx1g"], ""),
+        ("JAVA_OPTS", "-Xmx64m", ["sh", "-c", "java -Xmx1g $JAVA_OPTS Main"], ""),
     ],
 )
 def test_the_heap_size_that_the_jvm_reads_last_counts(shop, name, value, command, expected):
