@@ -13,7 +13,7 @@ from itertools import combinations
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.core.kubernetes import pod_quotas
+from pytest_k8sha.core.kubernetes import default_classes, pod_quotas
 from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
 from pytest_k8sha.core.kubernetes.quantity import is_quantity, parse
 from pytest_k8sha.core.kubernetes.quota_scopes import scopes_of
@@ -281,8 +281,17 @@ def _why_rejected(pod: Pod, obj: Object, limits: list[Object]) -> str:
     template = value_at(pod.owner, ".".join(map(str, pod.location.path))) or pod.owner
     with suppress(UsageError):  # a variable, or a quantity that LNT-002 reports
         spec = next_pods.NextPod(Workload(pod.owner), template, None, [], limits).spec
-        return _rejection(obj, {**template, "spec": spec})
+        return _rejection(obj, {**template, "spec": spec | _runtime_class_fields(pod)})
     return ""
+
+
+def _runtime_class_fields(pod: Pod) -> Object:
+    """Returns what a RuntimeClass in the manifests adds to a pod, such as the overhead that a quota counts."""
+    classes = pod.scope.by_name("node.k8s.io", "RuntimeClass")
+    runtime_class = classes.get(pod.spec.get("runtimeClassName") or "")
+    if not runtime_class:
+        return {}
+    return default_classes.runtime_class_fields(runtime_class, pod.spec)
 
 
 def _share_namespace(workload: Manifest, other: Manifest) -> bool:

@@ -202,3 +202,22 @@ def test_a_default_limit_applies_below_a_pod_level_limit():
 
     assert not found("memory-above-limit", [java])
     assert found("memory-above-limit", [java, limits(default="1Gi")])
+
+
+@pytest.mark.parametrize(
+    ("overhead", "expected"),
+    [("600Mi", ["error rejected-by:ResourceQuota/web"]), ("512Mi", []), ("${OVERHEAD}", [])],
+)
+def test_a_quota_counts_the_overhead_of_the_runtime_class(overhead, expected):
+    """The container alone takes half of the quota."""
+    runtime_class = {
+        "apiVersion": "node.k8s.io/v1",
+        "kind": "RuntimeClass",
+        "metadata": {"name": "sandbox"},
+        "handler": "kata",
+        "overhead": {"podFixed": {"memory": overhead}},
+    }
+    deployment = web(resources={"limits": {"memory": "512Mi"}})
+    deployment["spec"]["template"]["spec"]["runtimeClassName"] = "sandbox"
+
+    assert found("rejected-by", [QUOTA, runtime_class, deployment]) == expected
