@@ -5,10 +5,18 @@ Source: ``splitDockerDomain`` and ``ParseDockerRef`` in https://github.com/distr
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 DOCKER_HUB = "docker.io"
+
+_HOST_LABEL = r"[a-zA-Z0-9]+(?:-+[a-zA-Z0-9]+)*"
+_REGISTRY = rf"(?:{_HOST_LABEL}(?:\.{_HOST_LABEL})*|\[[a-fA-F0-9:]+\])(?::[0-9]+)?"
+_COMPONENT = r"[a-z0-9]+(?:(?:[._]|__|-+)[a-z0-9]+)*"
+_TAG = r"[a-zA-Z0-9_][a-zA-Z0-9_.-]{0,127}"
+_DIGEST = r"sha256:[a-f0-9]{64}|sha384:[a-f0-9]{96}|sha512:[a-f0-9]{128}"
+_REFERENCE = rf"(?:{_REGISTRY}/)?{_COMPONENT}(?:/{_COMPONENT})*(?::{_TAG})?(?:@(?:{_DIGEST}))?"
 
 
 class ImageName(NamedTuple):
@@ -65,6 +73,11 @@ def split_image(image: str) -> ImageName:
     parents, slash, last = name.rpartition("/")
     base_name, _, tag = last.partition(":")
     return ImageName(f"{parents}{slash}{base_name}", tag, digest)
+
+
+def is_valid_image(image: str) -> bool:
+    """Whether an image name has the syntax that the kubelet requires. The API server does not check it."""
+    return bool(re.fullmatch(_REFERENCE, image))
 
 
 def image_of(container: Mapping[str, Any]) -> ImageName:

@@ -76,6 +76,7 @@ _SET_RULES = (
     peers.separate_selectors,
     scripts.replaced_variables,
     new_pods.rejected_by_kubelet,
+    new_pods.invalid_images,
     new_pods.denied_by_policies,
     duplicates.defined_twice,
 )

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.image_names import is_valid_image
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.tenants.limits import REJECTED
@@ -16,6 +18,18 @@ from pytest_k8sha.rules.workloads.workload import Workload
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.whole_set import WholeSet
+
+_IMAGE_PLACEHOLDER = re.compile(
+    r"""
+      [^\w./:@+-]                # a variable, such as ${IMAGE} or <image>
+    | [A-Z]{3} | __ | @\w[\w.]*@ # a word to replace, such as IMAGE_TAG, __image__ or @version@
+    | \.\.\.                     # an abbreviated example
+    | ^(?!https?:)\w+://         # a reference for a build tool, such as ko://
+    | ^[^:]*$ | ^[\w-]+:[\w.-]+$ # a name for kustomize or Skaffold: without a tag, or a single word
+    | ^[:/] | /: | [:@]$         # a value of a chart that is not set yet
+    """,
+    re.VERBOSE,
+)
 
 
 @lint_rule(REJECTED, files="security contexts")
@@ -29,6 +43,25 @@ def rejected_by_kubelet(whole_set: WholeSet) -> Iterator[Finding]:
             if finding.is_failed and "$" not in finding.code:
                 at = pod.location / "spec" / "securityContext"
                 yield REJECTED.failed(finding.code, at, finding.seen, finding.remedy)
+
+
+@lint_rule(REJECTED, files="image names")
+def invalid_images(whole_set: WholeSet) -> Iterator[Finding]:
+    """Reports the image names that the kubelet cannot parse. It is a warning, because a tool may replace them."""
+    for pod in whole_set.scope.pods:
+        for container in pod.containers:
+            if is_valid_image(container.image) or _IMAGE_PLACEHOLDER.search(container.image):
+                continue
+
+            # The name is not quoted, because a URL may contain a password.
+            yield REJECTED.failed(
+                f"kubelet-rejects:image:{container.name}",
+                container.location / "image",
+                "the kubelet cannot parse the image name, so the container does not start (InvalidImageName)",
+                "write [REGISTRY/]PATH[:TAG][@DIGEST], with a lowercase path, a complete digest, and only letters, "
+                "digits, periods, hyphens and underscores in the tag",
+                "warning",
+            )
 
 
 @lint_rule(REJECTED, files="ValidatingAdmissionPolicies")
