@@ -43,8 +43,9 @@ if TYPE_CHECKING:
 
 REMEDIES: dict[Admission, str] = {
     "not isolated": (
-        "first allow the sources that connect today, because all others are dropped at once; then give {space} a "
-        "NetworkPolicy that selects every pod (podSelector: {{}}) with policyTypes [Ingress]"
+        "for the pods that no policy isolates yet, first allow the sources that connect today, because all others "
+        "are dropped at once; then give {space} a NetworkPolicy that selects every pod (podSelector: {{}}) with "
+        "policyTypes [Ingress] and no rules"
     ),
     "everybody": "admit only the namespaces that connect today to {space}",
     "named": "limit {rules} to the namespaces, pods and ports that need the access",

@@ -324,8 +324,9 @@ def not_isolated(policies: Sequence[Policy], direction: Direction) -> tuple[str,
     ]
     if not isolating:
         remedy = (
-            "first allow DNS and the connections that the pods use today, because all other traffic is dropped at "
-            f"once; then add a NetworkPolicy with podSelector {{}}, policyTypes [{direction}] and no rule"
+            "for the pods that no policy isolates yet, first allow DNS and the connections that they use today, "
+            "because all other traffic is dropped at once; "
+            f"then add a NetworkPolicy with podSelector {{}}, policyTypes [{direction}] and no rule"
         )
         return (
             f"there is no NetworkPolicy that restricts the {direction.lower()} of all pods",
