@@ -339,6 +339,8 @@ class Verbs(WaitVerb):
         With ``timeout=0`` it does not wait. Raises `UsageError` if the workload is paused, or if its partition keeps
         all pods. A smaller partition gives a warning, because the pods below it stay. So does the OnDelete strategy,
         with which the restart is complete only when something else has deleted the pods.
+
+        As in kubectl, it succeeds for a workload that is scaled to zero, or a DaemonSet that matches no node.
         """
         target = self._target(reference, namespace)
         require_restartable(target.get(), str(target))
