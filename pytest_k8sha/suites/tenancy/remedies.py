@@ -8,6 +8,7 @@ CORRECT_BASELINE_VIOLATIONS = (
 )
 
 ISOLATE_INGRESS = (
-    "First allow the sources that connect today, such as the ingress controller and monitoring, because all others "
-    "are dropped at once. Then select every pod of the namespace (podSelector: {}) with policyTypes [Ingress]."
+    "For the pods that no policy isolates yet, first allow the sources that connect today, such as the ingress "
+    "controller and monitoring, because all others are dropped at once. Then select every pod of the namespace "
+    "(podSelector: {}) with policyTypes [Ingress] and no rules."
 )
