@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.reports.model import ReportModel
 
 RECORD = "record.jsonl"
+NO_TESTS_SELECTED = 5
 USAGE_ERROR = 4
 """pytest's exit code for invalid options."""
 
@@ -73,10 +74,10 @@ def exit_code(pytest_code: int, model: ReportModel | None, *, interrupted: bool 
         totals = model.totals
         if pytest_code == 0 and (totals.failed or totals.inconclusive or model.crashed):
             return 1
-        if pytest_code in {0, 5} and totals.not_evaluated == totals.total > 0:
+        if pytest_code in {0, NO_TESTS_SELECTED} and totals.not_evaluated == totals.total > 0:
             return NOTHING_EVALUATED
 
-    if pytest_code in {USAGE_ERROR, 5}:
+    if pytest_code in {USAGE_ERROR, NO_TESTS_SELECTED}:
         return 2
     return pytest_code
 

@@ -104,7 +104,9 @@ class RunRequest:
         model = outcome.model if outcome else None
         code = pytest_process.exit_code(pytest_code, model, interrupted=interrupted)
         if run.quiet and _ended_unexplained(pytest_code, code, model):
-            console.note("pytest did not finish; --verbose shows its output")
+            is_empty = pytest_code == pytest_process.NO_TESTS_SELECTED
+            problem = "selected no test" if is_empty else "did not finish"
+            console.note(f"pytest {problem}; --verbose shows its output")
 
         if outcome is None:
             if self.as_json:
