@@ -96,7 +96,7 @@ def able(spec: CheckSpec) -> bool:
     )
 
 
-GIVEN = {"cluster", "tenants", "judge", "limits", "k8sha_options"}
+GIVEN = {"cluster", "tenants", "namespaces", "judge", "limits", "k8sha_options"}
 
 
 class Ward:
@@ -134,6 +134,7 @@ class Ward:
         error: BaseException | None = None
         try:
             given["tenants"] = [self.models.describe(cluster, order) for order in job.orders]
+            given["namespaces"] = [tenant.namespace for tenant in given["tenants"]]
             job.function(
                 **{name: given[name] for name in inspect.signature(job.function).parameters}
             )
