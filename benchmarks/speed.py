@@ -190,7 +190,9 @@ class Benchmark:
 
     def _check(self, name: str, kubeconfig: Path) -> None:
         arguments = ["check", f"--cluster=prod=context,kubeconfig={kubeconfig}"]
-        ours = self.release.k8sha(*arguments, text=FIRST_ENTRY)
+        releases = filter(None, [self.release, self.baseline])
+        commands = [partial(release.k8sha, *arguments, text=FIRST_ENTRY) for release in releases]
+        ours, *others = in_turns(3, *commands)
         print(
             f"check of {name}: the list after {ours.wall_until_text:.2f} s; with the patches"
             f" {ours.cpu:.2f} CPU s, {ours.wall:.2f} s, {ours.megabytes:.0f} MB"
@@ -198,7 +200,7 @@ class Benchmark:
         if not self.baseline:
             return
 
-        theirs = self.baseline.k8sha(*arguments, text=FIRST_ENTRY)
+        (theirs,) = others
         commit = self.baseline.commit
         wall = ours.wall_until_text / theirs.wall_until_text
         cpu = ours.cpu / theirs.cpu
