@@ -241,6 +241,10 @@ def _describe_problem(problem: Problem, remedy: str, model: ReportModel) -> Iter
 
     for part in problem.parts:
         yield from wrap(part.title, "  includes: ", suffix=f" [{part.id}]")
+        # The remedy of a root cause replaces those of its parts, and patches are printed below.
+        has_own_step = not problem.is_root_cause and not part.fix and part.remedy != remedy
+        if has_own_step:
+            yield from wrap(part.remedy, "    remedy: ")
 
     for finding in problem.findings[:SHOWN]:
         text = ": ".join(part for part in (finding.check, finding.subject, finding.seen) if part)

@@ -186,6 +186,20 @@ def test_explain_shows_the_objects_and_their_patches() -> None:
     assert "not evaluated on east: needs a GPU" in k8sha("explain", "APP-GPU-001")
 
 
+def test_explain_shows_the_remedy_of_each_part_that_has_no_patch():
+    findings = [
+        finding(f"Deployment shop/{name}", "single-replica", remedy=f"replicate-{name}")
+        | {"object": {"kind": "Deployment", "namespace": "shop", "name": name}}
+        for name in "abcd"
+    ]
+    write(failure("AVL-WRK-001", *findings))
+
+    text = k8sha("explain", "single-replica")
+
+    assert text.count("includes:") == len(findings)
+    assert [part["remedy"] for part in findings if part["remedy"] not in text] == []
+
+
 def test_the_output_of_fix_runs_only_the_patches_each_on_its_cluster() -> None:
     """A managed object is left alone, and text from a cluster is not run."""
     text = k8sha("fix", "--suggestions")
