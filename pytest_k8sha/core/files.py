@@ -39,11 +39,17 @@ def replacing(path: Path, *, mode: int = 0o600) -> Iterator[Path]:
             raise
 
 
-def write(path: Path, content: str | bytes, *, mode: int = 0o600, durable: bool = False) -> None:
+def write(
+    path: Path, content: str | bytes | Iterator[str], *, mode: int = 0o600, durable: bool = False
+) -> None:
     """Writes a file atomically: a reader sees either the old or the new content. With ``durable``, the content is
     synced to disk before this returns."""
     with replacing(path, mode=mode) as part, part.open("wb") as file:
-        file.write(content.encode() if isinstance(content, str) else content)
+        if isinstance(content, Iterator):
+            file.writelines(text.encode() for text in content)
+        else:
+            file.write(content.encode() if isinstance(content, str) else content)
+
         if durable:
             file.flush()
             os.fsync(file.fileno())

@@ -44,7 +44,7 @@ def make(
     Raises `UsageError` when a record cannot be read, `EnvironmentFailure` when the report cannot be written.
     """
     from pytest_k8sha.reports.comparison.compare import compare
-    from pytest_k8sha.reports.html import render, write
+    from pytest_k8sha.reports.html import render_parts, write
     from pytest_k8sha.reports.model import ReportModel
     from pytest_k8sha.reports.shared_values import unchanged
 
@@ -54,8 +54,8 @@ def make(
         before = load(paths)
 
     with unchanged(now):
-        page = render(now, compare(now, before) if before else None, exceptions)
-    return write(page, out, name)
+        page = render_parts(now, compare(now, before) if before else None, exceptions)
+        return write(page, out, name)
 
 
 def as_json(

@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 import re
 from base64 import b64encode
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from functools import cache
 from hashlib import sha256
@@ -156,6 +156,13 @@ def render(
     model: ReportModel, comparison: Comparison | None = None, exceptions: Exceptions | None = None
 ) -> str:
     """Returns the page as HTML, optionally with the changes since an earlier report and the accepted findings."""
+    return "".join(render_parts(model, comparison, exceptions))
+
+
+def render_parts(
+    model: ReportModel, comparison: Comparison | None, exceptions: Exceptions | None
+) -> Iterator[str]:
+    """Returns the page of `render` in parts, so that the page of a fleet need not be in memory at once."""
     from markupsafe import Markup
 
     anchors = _anchors(model.groups)
@@ -172,7 +179,7 @@ def render(
     tests, other_results = user_tests.split(model.results)
 
     template = _environment().get_template("report.html.j2")
-    return template.render(
+    return template.generate(
         _overview(model, comparison, todo.ranked),
         **_assets(),
         todo=todo,
@@ -287,8 +294,8 @@ def render_summary(model: ReportModel, comparison: Comparison | None = None) -> 
     )
 
 
-def write(page: str, out: Path, name: str = "index.html") -> Path:
-    """Writes the page into the folder ``out``, atomically."""
+def write(page: str | Iterator[str], out: Path, name: str = "index.html") -> Path:
+    """Writes the page, or its parts, into the folder ``out``, atomically."""
     path = out / name
     try:
         out.mkdir(parents=True, exist_ok=True)

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.reports.screen import wrap
+from pytest_k8sha.reports.shared_values import shared
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import ReportModel
@@ -18,6 +19,7 @@ FINDING_ROWS = 10
 """The finding of a release ends with its cause, such as Helm's message or the log of a hook."""
 
 
+@shared
 def were_tested(model: ReportModel) -> bool:
     return any(result.tables.get(STEPS) for result in model.results)
 

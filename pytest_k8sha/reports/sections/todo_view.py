@@ -259,10 +259,13 @@ def _fill(
     # Then their details.
     html_size = 0
     patches: dict[str, str] = {}
+    paragraphs: dict[ProblemParagraph, ProblemParagraph] = {}
     for (position, number, row), record in zip(rows, records, strict=False):
         entry = entries[number]
         if texts.size < DATA_BUDGET:
-            row.parts = list(_parts(row, entry, targets[row.problem.cluster], patches))
+            parts = _parts(row, entry, targets[row.problem.cluster], patches)
+            # Most paragraphs repeat in a fleet, so each is kept once.
+            row.parts = [paragraphs.setdefault(part, part) for part in parts]
         record.append([texts.add(*part) for part in row.parts])
         if position < ROWS and html_size < HTML_BUDGET:
             entry.shown += 1
