@@ -13,7 +13,7 @@ HEADINGS = {
     Consequence.BROKEN: ("broken", "now"),
     Consequence.EXPOSED: ("open to", "tenants"),
     Consequence.MAINTENANCE: ("next", "drain"),
-    Consequence.LOSS: ("node or", "data loss"),
+    Consequence.LOSS: ("lost node", "or data"),
     Consequence.DEPENDENCY: ("failed", "call"),
     Consequence.HYGIENE: ("", "hygiene"),
 }
