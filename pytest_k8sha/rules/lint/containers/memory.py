@@ -28,7 +28,8 @@ MEMORY = Rule(
     "The container starts, and is killed when the program uses the memory that its settings allow. The rule reads the "
     "heap size of the JVM and Node.js, `GOMEMLIMIT`, `DOTNET_GCHeapHardLimit`, and the main memory setting of "
     "memcached, Redis, Valkey, PostgreSQL, MySQL, MariaDB and MongoDB. It reports a setting that takes the whole "
-    "limit or more, but `GOMEMLIMIT` may equal the limit. The finding does not count as broken.",
+    "limit or more, but `GOMEMLIMIT` may equal the limit. It does not read `-Xms`, `-XX:MaxRAM` or a size that "
+    "refers to a variable, and only the last heap size of a command. The finding does not count as broken.",
     "lower the setting, or raise the limit",
     not_broken=(CODE,),
 )
@@ -178,10 +179,10 @@ def _overriding_jvm_heap(container: Container) -> MemorySetting | None:
     return next(_in_variable(container, _JVM_OVERRIDE, options), None)
 
 
-def _is_overridden(container: Container, variable: str) -> bool:
-    """Whether the command line of ``java`` overrides the heap size in a variable."""
+def _has_no_effect(container: Container, variable: str) -> bool:
+    """Whether ``java`` does not read the heap size in a variable, or its command line overrides it."""
     if variable not in _JVM_DEFAULTS:
-        return False
+        return _is_for_missing_script(container, variable)
 
     command = " ".join(container.argv)
     if variable in command:
@@ -189,9 +190,19 @@ def _is_overridden(container: Container, variable: str) -> bool:
     return any(_JVM_HEAP.search(options) for options in _JAVA_COMMAND.findall(command))
 
 
+def _is_for_missing_script(container: Container, variable: str) -> bool:
+    """Whether a container runs ``java`` directly, so that no start script reads a variable such as JAVA_OPTS."""
+    program = container.argv[0] if container.spec.get("command") else ""
+    if program.rpartition("/")[2] != "java" or variable == _JVM_OVERRIDE:
+        return False
+
+    texts = [*container.argv, *container.constants.values()]
+    return not any(variable in str(text) for text in texts)
+
+
 def _runtime_settings(container: Container) -> Iterator[MemorySetting]:
     for name, value in container.constants.items():
-        if not _is_overridden(container, name):
+        if not _has_no_effect(container, name):
             yield from _in_variable(container, name, str(value))
 
     if container.argv:

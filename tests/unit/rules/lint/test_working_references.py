@@ -171,6 +171,24 @@ def test_the_heap_size_that_the_jvm_reads_last_counts(shop, name, value, command
     assert shop.linted("LNT-124") == expected
 
 
+@pytest.mark.parametrize(
+    ("command", "expected"),
+    [
+        (["java", "-jar", "a.jar"], "error"),
+        (["java", "$(JAVA_OPTS)", "-jar", "a.jar"], ""),
+        (["start.sh"], ""),
+    ],
+)
+def test_java_opts_lowers_the_heap_size_only_if_something_reads_it(shop, command, expected):
+    env = [
+        {"name": "JAVA_TOOL_OPTIONS", "value": "-Xmx1g"},
+        {"name": "JAVA_OPTS", "value": "-Xmx64m"},
+    ]
+    shop.container.update(env=env, command=command, args=[])
+
+    assert shop.linted("LNT-124") == expected
+
+
 def test_a_sidecar_may_share_the_variables_of_a_larger_container(shop):
     sidecar = load("{name: logs, image: 'logs:1', resources: {limits: {memory: 16Mi}}}")
     shop.pod["containers"].append({**sidecar, "env": shop.container["env"]})
