@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes import taints
 from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.whatif import terminating_pods
 from pytest_k8sha.whatif.outcomes import FENCING, Cause, Scenario, ScenarioOutcome, WorkloadEffect
 
 if TYPE_CHECKING:
@@ -60,11 +61,7 @@ def lose(state: Rescheduling, scenario: Scenario) -> ScenarioOutcome:
 def _require_fencing(
     state: Rescheduling, replicas: list[Replica], effects: dict[str, WorkloadEffect]
 ) -> None:
-    """Adds `FENCING` to the conditions of the workloads that the copy replaces sooner than a real cluster would.
-
-    The pod of an unreachable node stays Terminating. Until it is gone, a StatefulSet creates no pod of the same name,
-    and its volume stays attached.
-    """
+    """Adds `FENCING` to the conditions of the workloads that the copy replaces sooner than a real cluster would."""
     source = state.source
     paused = _zones_without_eviction(state)
     for replica in replicas:
@@ -72,8 +69,8 @@ def _require_fencing(
         if not effect or replica in state.missing or FENCING in effect.conditions:
             continue
 
-        is_exclusive = replica.controller == "StatefulSet" or source.has_attached_volume(replica)
-        if is_exclusive or source.zone_of(replica.node) in paused:
+        is_blocked = terminating_pods.block_replacement(state, replica, replicas)
+        if is_blocked or source.zone_of(replica.node) in paused:
             effect.conditions.append(FENCING)
 
 

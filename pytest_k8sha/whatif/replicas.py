@@ -21,6 +21,7 @@ from pytest_k8sha.core.kubernetes.objects import (
 )
 from pytest_k8sha.core.kubernetes.owners import is_mirror_pod, owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
+from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.kubernetes.storage import claim_names
 from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.core.model import ObjectRef
@@ -28,6 +29,7 @@ from pytest_k8sha.rules.workloads import operators, owners, unmanaged_pods
 from pytest_k8sha.rules.workloads.cluster_nodes import node_bound_pods
 from pytest_k8sha.rules.workloads.model import Inventory, Workload
 from pytest_k8sha.rules.workloads.scheduler import volumes
+from pytest_k8sha.rules.workloads.scheduler.spread_terms import required_affinity
 from pytest_k8sha.rules.workloads.workload import KINDS
 from pytest_k8sha.whatif.control_plane import ControlPlane
 
@@ -131,6 +133,16 @@ class Replica:
         if is_fungible:
             return str(owner_of(self.pod)["uid"])
         return f"{self.namespace}/{name_of(self.pod)}"
+
+    def required_terms(self, rule: str, other: Replica) -> list[Object]:
+        """Returns the required terms of its ``podAffinity`` or ``podAntiAffinity`` that may select a pod."""
+        terms = []
+        for term in required_affinity(self.pod["spec"], rule):
+            namespaces = term.get("namespaces") or [self.namespace]
+            is_in_scope = other.namespace in namespaces or "namespaceSelector" in term
+            if is_in_scope and selects(term.get("labelSelector"), labels_of(other.pod)):
+                terms.append(term)
+        return terms
 
 
 class Source:

@@ -8,8 +8,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes import pod_resources, selectors
-from pytest_k8sha.core.kubernetes.objects import Object, labels_of, value_at
+from pytest_k8sha.core.kubernetes import pod_resources
+from pytest_k8sha.core.kubernetes.objects import value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.whatif.replicas import Replica, Source
@@ -19,7 +19,8 @@ if TYPE_CHECKING:
 def repel(first: Replica, second: Replica) -> bool:
     """Whether the required anti-affinity of either pod selects the other."""
     return bool(
-        _terms("podAntiAffinity", first, second) or _terms("podAntiAffinity", second, first)
+        first.required_terms("podAntiAffinity", second)
+        or second.required_terms("podAntiAffinity", first)
     )
 
 
@@ -29,7 +30,7 @@ def depends_on_placement(scale_up: ScaleUp, other: ScaleUp, source: Source) -> b
     if repel(pod, other.new[0]):
         return True
 
-    terms = _terms("podAffinity", pod, other.new[0])
+    terms = pod.required_terms("podAffinity", other.new[0])
     if not terms:
         return False
 
@@ -64,15 +65,3 @@ def _fits_each_domain(scale_up: ScaleUp, other: ScaleUp, key: str, source: Sourc
         if any(amount > allocatable.get(name, 0) for name, amount in requested.items()):
             return False
     return True
-
-
-def _terms(rule: str, replica: Replica, other: Replica) -> list[Object]:
-    """Returns the required terms of a pod that may select the other."""
-    field = f"spec.affinity.{rule}.requiredDuringSchedulingIgnoredDuringExecution"
-    terms = []
-    for term in value_at(replica.pod, field) or ():
-        namespaces = term.get("namespaces") or [replica.namespace]
-        is_in_scope = other.namespace in namespaces or "namespaceSelector" in term
-        if is_in_scope and selectors.selects(term.get("labelSelector"), labels_of(other.pod)):
-            terms.append(term)
-    return terms

@@ -299,6 +299,27 @@ HOST_PORT = {"containerPort": 9000, "hostPort": 9000}
 Case("port", "a").run([0], containers=[{"name": "app", "image": "app:1", "ports": [HOST_PORT]}])
 
 
+def to_own_pods(rule, key):
+    return {
+        rule: {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": key, **SELF}]}
+    }
+
+
+def with_quota(case, resource, limit):
+    Case(case, "ab").run([0])
+    spec = {"hard": {resource: limit}}
+    add("v1", "ResourceQuota", "pods", case, spec=spec, status={**spec, "used": {resource: "1"}})
+
+
+with_quota("full-object-count", "count/pods", "1")
+with_quota("spare-object-count", "count/pods", "2")
+with_quota("full-pod-count", "pods", "1")
+Case("same-node", "ab").run([0], affinity=to_own_pods("podAffinity", HOSTNAME))
+Case("same-zone", "aa").run([0], affinity=to_own_pods("podAffinity", ZONE))
+Case("no-other-zone", "aa").run([0], affinity=to_own_pods("podAntiAffinity", ZONE))
+Case("other-zone", "aab").run([0], affinity=to_own_pods("podAntiAffinity", ZONE))
+
+
 @pytest.fixture(scope="module")
 def journal(tmp_path_factory):
     journal = Journal(tmp_path_factory.mktemp("run") / "journal.jsonl", run="test", label="test")
@@ -363,6 +384,23 @@ def test_the_loss_of_a_zone(sweep, case, after, cause, verdict):
         cause,
         verdict,
     )
+
+
+@pytest.mark.parametrize("case", ["full-object-count", "same-node", "no-other-zone"])
+def test_a_replacement_that_the_terminating_pod_blocks_does_not_pass(sweep, case):
+    effect = app(run(sweep, "lose", HOSTNAME, f"{case}-0"))
+
+    assert verdicts.verdict_of(effect) == "inconclusive"
+    assert verdicts.code_of(effect) == "waits-for-lost-node"
+
+
+@pytest.mark.parametrize(
+    "case", ["spare-object-count", "full-pod-count", "same-zone", "other-zone"]
+)
+def test_a_replacement_that_fits_beside_the_terminating_pod_passes(sweep, case):
+    effect = app(run(sweep, "lose", HOSTNAME, f"{case}-0"))
+
+    assert verdicts.verdict_of(effect) == "passed"
 
 
 def test_the_missing_nodes_are_counted_and_removed_again(sweep):

@@ -107,7 +107,8 @@ def judge_zones(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
       not currently have.
     - The lost node is deleted or tainted out-of-service. Until then, Kubernetes does not replace
       the pods of a StatefulSet, does not move a ReadWriteOnce volume, and evicts nothing from a
-      small zone that has lost most of its nodes.
+      small zone that has lost most of its nodes. The old pods also still count for a quota on
+      `count/pods`, and for a workload's required affinity or anti-affinity to its own pods.
     - An operator, another scheduler, or a device or volume driver acts. None runs on the copy.
     - The workload needs no quorum: a StatefulSet or an operator keeps half of its ready pods, but
       no majority of its members.
