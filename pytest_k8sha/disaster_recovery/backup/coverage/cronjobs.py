@@ -14,6 +14,7 @@ from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
 from pytest_k8sha.disaster_recovery.backup.coverage.jobs.backup_job import BackupJob
 from pytest_k8sha.disaster_recovery.backup.coverage.jobs.connections import is_object_store
+from pytest_k8sha.disaster_recovery.backup.coverage.jobs.scripts import only_prints_dump
 from pytest_k8sha.disaster_recovery.backup.coverage.obstacles import Obstacle, obstacle_of
 from pytest_k8sha.disaster_recovery.backup.coverage.recency import Recency, recency
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import BackupTool, Coverage, State
@@ -94,6 +95,11 @@ def _omission(job: BackupJob, claim: Claim) -> Obstacle | None:
             "its volumeMounts or commands leave out files that the workload mounts",
             is_certain=False,
         )
+
+    if claim in job.volumes.copied:
+        return None
+    if only_prints_dump(job.settings.known_script or ""):
+        return Obstacle("it only prints the command for a dump", is_certain=False)
     return None
 
 

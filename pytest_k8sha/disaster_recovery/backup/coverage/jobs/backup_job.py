@@ -17,6 +17,7 @@ from pytest_k8sha.disaster_recovery.backup.coverage.jobs.scripts import (
     ScriptDefect,
     copy_in_container,
     defect_of,
+    dump_without_upload,
 )
 from pytest_k8sha.disaster_recovery.backup.coverage.jobs.settings import JobSettings
 from pytest_k8sha.disaster_recovery.backup.coverage.jobs.volumes import JobVolumes
@@ -84,6 +85,9 @@ class BackupJob:
         defect = self._copy_in_container
         if not defect:
             defect = defect_of(self._script, has_destination=has_destination)
+        if not defect and self.settings.known_script:
+            paths = [path.lower() for path in self.volumes.mount_paths]
+            defect = dump_without_upload(self.settings.known_script, paths)
 
         if defect and not all(container.get("command") for container in self.settings.containers):
             return replace(defect, is_certain=False)  # the image's entry point may do more

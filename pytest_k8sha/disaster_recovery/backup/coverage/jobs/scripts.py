@@ -21,12 +21,16 @@ _PREFIX = re.compile(r"^((\S*/)?(ba|da|a)?sh( -\w*o \w+| -\w+)+( |$)|exec |\w+=\
 """Matches a shell and the variables in front of a program."""
 _WITHOUT_ROWS = re.compile(
     r" --(schema-only|globals-only|roles-only|no-data)( |$)|^pg_dump(all)?( .*)? -[sg]( |$)"
+    r"|^(?!.* --section[ =](?!pre-|post-)).* --section[ =](pre|post)-data( |$)"
+    r"|^(?!.* (-n|--schema)).* --exclude-table-data[ =]\*(\.\*)?( |$)"
 )
 _WITHOUT_UPLOAD = re.compile(
     r" --dry-?run( |$)"
     r"| (cp|r?sync|get) (s3|gs)://\S+ [/.-](?!.*(://|\$))"
     r"|^(restic|borg)(?!.* (backup|create|copy)( |$)).* (forget|prune|check|snapshots|unlock|init)( |$)"
 )
+_LISTING = re.compile(r"(aws( \S+)* s3|gsutil|s3cmd|rclone) ls[dfl]?( |$)")
+_DUMP_FILE = re.compile(r"(?:(?<!2)>+ ?| -f ?| --(?:file|result-file|archive|out)[ =])(/\S+)")
 _OUTPUT = re.compile(
     r"(?:tar -?(?=[a-z]*c)[a-z]*f|tar .*--file|zip(?: -\w+)*)[ =](\S+).*|(?:cp|mv|rsync)(?!.* --?t) .* (\S+)"
 )
@@ -36,6 +40,7 @@ _EARLY_EXIT = re.compile(r"[^|&(]*?(^|;)[ \t]*exit( 0)?[ \t]*(;|$)", re.MULTILIN
 _UNRESOLVED_PATHS = re.compile(r"[$`?{\[]|\.\.|\bcd\b|-from\b| -t |--pattern")
 """Matches variables, patterns and lists of files, with which a script may copy any path."""
 _DATE = r"\$\(date[^()]*\)"
+_UPLOAD_DUMP = "have the job upload its dump to an object store outside the cluster"
 
 
 @dataclass(frozen=True)
@@ -106,8 +111,7 @@ def defect_of(script: str, *, has_destination: bool) -> ScriptDefect | None:
 
     if dumps and not has_destination:
         problem = "it has neither a volume nor a known store for its dump"
-        remedy = "have the job upload its dump to an object store outside the cluster"
-        return ScriptDefect(problem, remedy, is_known and not transfers)
+        return ScriptDefect(problem, _UPLOAD_DUMP, is_known and not transfers)
 
     remedy = "add a command that copies the data to a store outside the cluster"
     mentions = [line for _, line in commands if _TRANSFERS.intersection(line.split())]
@@ -143,6 +147,42 @@ def copy_in_container(script: str, mount_paths: Sequence[str]) -> ScriptDefect |
     problem = "it writes the copy into its container, which is deleted with the pod"
     remedy = "have the job upload its copy to an object store outside the cluster"
     return ScriptDefect(problem, remedy, is_certain=programs <= _COPIES | _LOCAL)
+
+
+def dump_without_upload(script: str, mount_paths: Sequence[str]) -> ScriptDefect | None:
+    """Returns a defect if a script with only known programs has dumps and transfers, and transfers no dump."""
+    commands = list(_commands(script))
+    dumps = [line for program, line in commands if program in _DUMPS]
+    transfers = [line for program, line in commands if program in _TRANSFERS]
+    if not dumps or not transfers:
+        return None
+
+    if all(map(_LISTING.match, transfers)):
+        problem = "it only lists its store, and uploads nothing"
+        return ScriptDefect(problem, _UPLOAD_DUMP, is_certain=not mount_paths)
+    if _UNRESOLVED_PATHS.search(script):
+        return None
+
+    readers = [line for program, line in commands if program not in {*_DUMPS, "rm"}]
+    copied = copied_paths("\n".join(readers))
+    # These are compared as text, because a path may be the start of a pattern.
+    prefixes = ("/dev/", "/proc/", *mount_paths, *map(str, copied))
+
+    for line in dumps:
+        file = _DUMP_FILE.search(line)
+        if not file or file[1].startswith(prefixes):
+            return None
+        if any(path.is_relative_to(file[1]) for path in copied):  # the dump is a directory
+            return None
+
+    problem = "it uploads another path than that of its dump"
+    return ScriptDefect(problem, _UPLOAD_DUMP, is_certain=False)
+
+
+def only_prints_dump(script: str) -> bool:
+    """Whether a script names a dump program, but only in the arguments of `echo`."""
+    programs = {program for program, line in _commands(script) if DUMP_PROGRAM.search(line)}
+    return programs == {"echo"}
 
 
 def _may_be_mounted(path: PurePosixPath, mount_paths: Sequence[str]) -> bool:

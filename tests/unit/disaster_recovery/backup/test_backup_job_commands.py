@@ -1,0 +1,73 @@
+"""The success of a backup CronJob counts only if its commands saved the data."""
+
+import pytest
+
+from pytest_k8sha.core import clock
+from tests.unit.disaster_recovery.backup.test_recovery_points import (
+    DUMP,
+    ON_CLAIM,
+    UPLOAD,
+    job,
+    result_of,
+    server,
+)
+from tests.unit.rules.workloads.test_health import NOW
+
+
+@pytest.fixture(autouse=True)
+def _fixed_clock(monkeypatch):
+    monkeypatch.setattr(clock, "epoch", lambda: NOW)
+
+
+def status_of(*objects, database="orders"):
+    env = [*ON_CLAIM, {"name": "POSTGRES_DB", "value": database}]
+    rows, _ = result_of(*server("db", "postgres:17", 5432, env=env), *objects)
+    return rows["db"].status
+
+
+@pytest.mark.parametrize(
+    ("options", "status"),
+    [
+        ("--section=pre-data", "no-backup"),
+        ("--section pre-data --section post-data", "no-backup"),
+        ("--exclude-table-data='*'", "no-backup"),
+        ("--exclude-table-data '*.*'", "no-backup"),
+        ("--section=data --section=pre-data", "backed-up"),
+        ("--section=pre-data --section=$OTHER", "backed-up"),
+        ("--exclude-table-data='*_log'", "backed-up"),
+    ],
+)
+def test_a_dump_needs_rows(options, status):
+    assert status_of(job(f"{DUMP} {options} | {UPLOAD}")) == status
+
+
+@pytest.mark.parametrize(
+    ("commands", "status"),
+    [
+        ("aws s3 ls s3://b", "no-backup"),
+        ("aws s3 cp /work/old.sql s3://b; rm /work/new.sql", "unknown"),
+        ("aws s3 cp /work/new.sql s3://b; aws s3 ls s3://b", "backed-up"),
+        ("s5cmd cp /work/new.sql s3://b; aws s3 ls s3://b", "backed-up"),
+        ("gzip /work/new.sql; aws s3 cp /work/new.sql.gz s3://b", "backed-up"),
+        ("mv /work/n* /out; aws s3 sync /out s3://b", "backed-up"),
+        ("tar czf /a.tgz -C /work .; aws s3 cp /a.tgz s3://b", "backed-up"),
+        ("aws s3 sync /work/ s3://b", "backed-up"),
+        ("aws s3 cp new.sql s3://b", "backed-up"),
+        ("aws s3 cp $FILE s3://b", "backed-up"),
+        (f"{UPLOAD} < /work/new.sql", "backed-up"),
+    ],
+)
+def test_the_file_of_a_dump_must_be_uploaded(commands, status):
+    assert status_of(job(f"{DUMP} > /work/new.sql; {commands}")) == status
+
+
+@pytest.mark.parametrize(
+    ("script", "status"),
+    [
+        (f"echo {DUMP} | {UPLOAD}", "unknown"),
+        (f"echo starting pg_dump; {DUMP} | {UPLOAD}", "backed-up"),
+        (f"echo {DUMP} | sh | {UPLOAD}", "backed-up"),
+    ],
+)
+def test_a_printed_command_is_not_a_dump(script, status):
+    assert status_of(job(script)) == status
