@@ -14,6 +14,7 @@ from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
 from pytest_k8sha.disaster_recovery.backup.coverage.jobs.backup_job import BackupJob
 from pytest_k8sha.disaster_recovery.backup.coverage.jobs.connections import is_object_store
+from pytest_k8sha.disaster_recovery.backup.coverage.jobs.dump_scope import partial_dump
 from pytest_k8sha.disaster_recovery.backup.coverage.jobs.scripts import only_prints_dump
 from pytest_k8sha.disaster_recovery.backup.coverage.obstacles import Obstacle, obstacle_of
 from pytest_k8sha.disaster_recovery.backup.coverage.recency import Recency, recency
@@ -100,7 +101,9 @@ def _omission(job: BackupJob, claim: Claim) -> Obstacle | None:
         return None
     if only_prints_dump(job.settings.known_script or ""):
         return Obstacle("it only prints the command for a dump", is_certain=False)
-    return None
+
+    problem = partial_dump(job.settings, claim)
+    return Obstacle(problem, is_certain=False) if problem else None
 
 
 def _mirrored(job: BackupJob) -> list[Claim]:

@@ -71,3 +71,30 @@ def test_the_file_of_a_dump_must_be_uploaded(commands, status):
 )
 def test_a_printed_command_is_not_a_dump(script, status):
     assert status_of(job(script)) == status
+
+
+@pytest.mark.parametrize(
+    ("arguments", "status"),
+    [
+        ("postgres", "unknown"),
+        ("-U app -Fc --no-owner staging", "unknown"),
+        ("--dbname=postgres", "unknown"),
+        ("orders -t versions", "unknown"),
+        ("--table=public.versions orders", "unknown"),
+        ("-U postgres -F c orders", "backed-up"),
+        ("--username postgres", "backed-up"),
+        ("$DATABASE", "backed-up"),
+        ("-d postgres://db/orders", "backed-up"),
+        ("orders -T sessions", "backed-up"),
+        ("orders -t 'public.*'", "backed-up"),
+        (f"postgres | {UPLOAD}; {DUMP} orders", "backed-up"),
+        (f"-t versions | {UPLOAD}; pg_dumpall -h db", "backed-up"),
+    ],
+)
+def test_a_dump_must_select_the_whole_database_of_the_server(arguments, status):
+    assert status_of(job(f"{DUMP} {arguments} | {UPLOAD}")) == status
+
+
+@pytest.mark.parametrize("database", ["", "postgres", "$(NAME)"])
+def test_any_database_counts_if_the_server_declares_none(database):
+    assert status_of(job(f"{DUMP} blog | {UPLOAD}"), database=database) == "backed-up"

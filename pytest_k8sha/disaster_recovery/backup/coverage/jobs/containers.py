@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Iterator, Mapping
 from functools import cached_property
 from pathlib import PurePosixPath
@@ -13,6 +14,7 @@ from pytest_k8sha.core.kubernetes.containers import volume_mounts
 from pytest_k8sha.core.kubernetes.flags import command_line
 from pytest_k8sha.disaster_recovery.backup.coverage.jobs import scripts
 from pytest_k8sha.disaster_recovery.backup.coverage.objects import is_redacted
+from pytest_k8sha.rules.lint.containers import shell
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -43,6 +45,14 @@ class JobContainer:
         if not scripts.has_only_known_programs(script):
             return None
         return scripts.until_exit(script)
+
+    def commands(self, variables: Mapping[str, str]) -> tuple[shell.Command, ...]:
+        """Returns its commands in their original case; none if they cannot be parsed."""
+        arguments = command_line(self._container)
+        script = self._script or ""
+        if script == shell_line(arguments):  # that line has lost its quotes
+            script = shlex.join(arguments)
+        return shell.parse(script, tuple(variables.items())) or ()
 
     @property
     def lacks_script(self) -> bool:

@@ -105,7 +105,7 @@ def defect_of(script: str, *, has_destination: bool) -> ScriptDefect | None:
 
     # A dump of the roles is often followed by one of each database, in a loop or under another program.
     mentions = [line for _, line in commands if any(name in line for name in _DUMPS)]
-    if dumps and all(map(_WITHOUT_ROWS.search, mentions)):
+    if dumps and all(map(is_without_rows, mentions)):
         remedy = "add a dump without options such as --schema-only, --globals-only and --no-data"
         return ScriptDefect("it dumps only the schema or the roles", remedy, is_known)
 
@@ -177,6 +177,11 @@ def dump_without_upload(script: str, mount_paths: Sequence[str]) -> ScriptDefect
 
     problem = "it uploads another path than that of its dump"
     return ScriptDefect(problem, _UPLOAD_DUMP, is_certain=False)
+
+
+def is_without_rows(line: str) -> bool:
+    """Whether a command dumps only the schema or the roles."""
+    return bool(_WITHOUT_ROWS.search(line))
 
 
 def only_prints_dump(script: str) -> bool:
