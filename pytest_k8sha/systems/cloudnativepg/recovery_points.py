@@ -14,6 +14,7 @@ from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.disaster_recovery.backup.coverage.creation import (
     awaiting_first_backup,
+    awaiting_next_backup,
     is_recreated,
 )
 from pytest_k8sha.disaster_recovery.backup.coverage.objects import is_redacted
@@ -107,7 +108,29 @@ class ScheduledBackup:
             return awaiting_first_backup(replace(answer, is_continuous=False))
         if answer.store and answer.store.is_in_cluster:  # a doubt must not hide that failure
             return answer
+        if answer.state is State.COVERED and self._has_new_endpoint:
+            problem = "its last Backup was written to another endpoint"
+            return awaiting_next_backup(replace(answer, is_continuous=False), problem)
         return Recency(self._doubt).applied_to(answer, "")
+
+    @cached_property
+    def _completed(self) -> list[Object]:
+        return [
+            backup for backup in self.backups if value_at(backup, "status.phase") == "completed"
+        ]
+
+    @cached_property
+    def _has_new_endpoint(self) -> bool:
+        """Whether the last completed Backup names another endpoint. The store may be new, or only renamed."""
+        if not self._archive or not self._completed:
+            return False
+
+        last = max(self._completed, key=_started)
+        recorded: str = last["status"].get("endpointURL") or ""
+        current, _, _ = self._archive.address
+        if not recorded or is_redacted([recorded, current]):
+            return False
+        return recorded.rstrip("/") != current
 
     @cached_property
     def _doubt(self) -> str:
@@ -220,9 +243,7 @@ class ScheduledBackup:
         if in_catalog is not None:
             return ""
 
-        completed = [
-            backup for backup in self.backups if value_at(backup, "status.phase") == "completed"
-        ]
+        completed = self._completed
         if completed and all(_is_elsewhere(backup, self._archive) for backup in completed):
             return ""
         return reported

@@ -42,10 +42,15 @@ def is_imported(backup: Object, backup_time: str) -> bool:
 
 def awaiting_first_backup(answer: Coverage) -> Coverage:
     """Corrects the answer for a claim that is newer than the last backup."""
+    return awaiting_next_backup(answer, "the claim is newer than the last backup")
+
+
+def awaiting_next_backup(answer: Coverage, problem: str) -> Coverage:
+    """Corrects an answer whose last backup does not count. ``problem`` says why."""
     if answer.state is not State.COVERED:
         return replace(answer, last_success="")
 
-    reason = f"{answer.reason}, but the claim is newer than the last backup"
+    reason = answer.reason_with(problem)
     return replace(answer, state=State.UNKNOWN, reason=reason, last_success="")
 
 

@@ -12,9 +12,13 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
+from pytest_k8sha.disaster_recovery.backup.coverage.creation import awaiting_next_backup
 from pytest_k8sha.disaster_recovery.backup.coverage.jobs.backup_job import BackupJob
 from pytest_k8sha.disaster_recovery.backup.coverage.jobs.connections import is_object_store
 from pytest_k8sha.disaster_recovery.backup.coverage.jobs.dump_scope import partial_dump
+from pytest_k8sha.disaster_recovery.backup.coverage.jobs.last_success import (
+    has_changed_since_success,
+)
 from pytest_k8sha.disaster_recovery.backup.coverage.jobs.scripts import only_prints_dump
 from pytest_k8sha.disaster_recovery.backup.coverage.obstacles import Obstacle, obstacle_of
 from pytest_k8sha.disaster_recovery.backup.coverage.recency import Recency, recency
@@ -78,7 +82,15 @@ def _answers(objects: ClusterObjects, job: BackupJob) -> Iterator[Coverage]:
         obstacle = obstacle_of(objects, job, answer.claim) if dated.state <= State.UNKNOWN else None
         if not obstacle and dated.state is State.COVERED:
             obstacle = _omission(job, answer.claim)
-        yield obstacle.applied_to(dated) if obstacle else dated
+
+        if obstacle:
+            yield obstacle.applied_to(dated)
+        elif dated.state is State.COVERED and has_changed_since_success(objects, job.obj):
+            yield awaiting_next_backup(
+                dated, "its last successful Job had other commands or addresses"
+            )
+        else:
+            yield dated
 
 
 def _omission(job: BackupJob, claim: Claim) -> Obstacle | None:

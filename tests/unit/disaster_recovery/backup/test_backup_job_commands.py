@@ -6,12 +6,13 @@ from pytest_k8sha.core import clock
 from tests.unit.disaster_recovery.backup.test_recovery_points import (
     DUMP,
     ON_CLAIM,
+    TO_CLOUD,
     UPLOAD,
     job,
     result_of,
     server,
 )
-from tests.unit.rules.workloads.test_health import NOW
+from tests.unit.rules.workloads.test_health import DAY, HOUR, NOW, ago, make
 
 
 @pytest.fixture(autouse=True)
@@ -98,3 +99,36 @@ def test_a_dump_must_select_the_whole_database_of_the_server(arguments, status):
 @pytest.mark.parametrize("database", ["", "postgres", "$(NAME)"])
 def test_any_database_counts_if_the_server_declares_none(database):
     assert status_of(job(f"{DUMP} blog | {UPLOAD}"), database=database) == "backed-up"
+
+
+def to_bucket(name, script=TO_CLOUD, **container):
+    return job(script, env=[{"name": "BUCKET", "value": name}], **container)
+
+
+def successful_job(cronjob, age=2 * HOUR):
+    spec = cronjob["spec"]["jobTemplate"]["spec"]
+    status = {"completionTime": ago(age)}
+    return make("batch/v1/Job", f"run-{age}", spec=spec, status=status, owner=cronjob)
+
+
+OLD_SCRIPT = to_bucket("new", f"{DUMP} > /tmp/a")
+
+
+@pytest.mark.parametrize(
+    ("jobs", "status"),
+    [
+        pytest.param([successful_job(OLD_SCRIPT)], "unknown", id="script"),
+        pytest.param([successful_job(to_bucket("old"))], "unknown", id="address"),
+        pytest.param(
+            [successful_job(to_bucket("new", image="postgres:16"))], "backed-up", id="image"
+        ),
+        pytest.param([successful_job(OLD_SCRIPT, DAY)], "backed-up", id="last-job-deleted"),
+        pytest.param(
+            [successful_job(OLD_SCRIPT), successful_job(to_bucket("new"), HOUR)],
+            "backed-up",
+            id="next-success",
+        ),
+    ],
+)
+def test_a_success_from_before_a_change_does_not_count(jobs, status):
+    assert status_of(to_bucket("new"), *jobs) == status

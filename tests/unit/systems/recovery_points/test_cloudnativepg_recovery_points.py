@@ -183,3 +183,17 @@ def test_the_backup_of_an_earlier_cluster_with_the_same_name_does_not_pass():
     recreated = database()
     recreated["metadata"]["creationTimestamp"] = ago(HOUR)
     assert answer([recreated, object_store(), schedule()]).state is State.UNKNOWN
+
+
+@pytest.mark.parametrize("endpoint", ["https://s3.wasabisys.com", ""])
+@pytest.mark.parametrize("has_new_backup", [False, True])
+def test_a_new_endpoint_counts_only_after_a_backup_to_it(endpoint, has_new_backup):
+    cluster, scheduled, _ = in_tree(endpointURL=endpoint)
+    backups = [backup("barmanObjectStore", endpointURL=MINIO_URL)]
+    if has_new_backup:
+        backups.append(backup("barmanObjectStore", age=HOUR, endpointURL=endpoint))
+
+    result = answer([cluster, scheduled, *backups])
+
+    assert result.state is (State.COVERED if has_new_backup else State.UNKNOWN)
+    assert bool(result.last_success) is has_new_backup
