@@ -110,7 +110,7 @@ _SCHEDULE_DUMPS = (
             "{object} {keeps|keep} backups inside the cluster, where they are lost with it",
             code="store-in-cluster",
             object="cluster",
-            remedy=f"Write the backups to {OUTSIDE}.",
+            remedy=f"Write the backups to {OUTSIDE}; then create a backup.",
         ),
         Cause(
             "snapshots-in-same-storage",
@@ -208,11 +208,23 @@ def check_coverage(
     a network policy keeps it from its database or store. Secrets are checked if they can be listed.
 
     Nor does a CronJob count if it dumps only the schema, leaves the dump in its container, or only
-    downloads, prunes or makes a dry run. If it also runs an unknown program, copies only a part of
+    lists, downloads, prunes or makes a dry run. If it also runs an unknown program, copies only a part of
     the claim, or runs a script that cannot be read from its ConfigMap, the claim is skipped. Paths are
     compared only in a script without variables, conditions and unknown programs. A claim is also
     skipped if a Velero Backup expires before the next one, if two CloudNativePG Clusters share an
     archive, or if VolSync found no files.
+
+    A claim is skipped if its CronJob only prints the dump command, or leaves the dump outside its
+    volumes and uploads another path. It is also skipped if the arguments of `pg_dump` name single
+    tables, or another database than `POSTGRES_DB` in the server's `env`. The tables and databases
+    of other dump programs are not compared.
+
+    After you change a store or a script, create a backup. Until then, the claim is skipped if the last
+    successful Job had other commands or address variables, or if the last Backup of CloudNativePG
+    names another endpoint. In other cases, the earlier success counts for the new settings: if that
+    Job or Backup is deleted or redacted, if you remove a variable, or if you change a volume, a
+    ConfigMap, a Secret, the address in an ObjectStore, or the store of another tool, such as a
+    BackupStorageLocation of Velero.
 
     A store is inside the cluster if it is a Service with pods, the address of a node, pod or load
     balancer, the host of an Ingress or route, a claim on a disk, a `hostPath` or an `emptyDir`. It

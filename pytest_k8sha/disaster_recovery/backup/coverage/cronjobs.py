@@ -22,7 +22,12 @@ from pytest_k8sha.disaster_recovery.backup.coverage.jobs.last_success import (
 from pytest_k8sha.disaster_recovery.backup.coverage.jobs.scripts import only_prints_dump
 from pytest_k8sha.disaster_recovery.backup.coverage.obstacles import Obstacle, obstacle_of
 from pytest_k8sha.disaster_recovery.backup.coverage.recency import Recency, recency
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import BackupTool, Coverage, State
+from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
+    THEN_BACK_UP,
+    BackupTool,
+    Coverage,
+    State,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -102,7 +107,8 @@ def _omission(job: BackupJob, claim: Claim) -> Obstacle | None:
         # A job that mounts the claim may copy its files next to a dump of the schema.
         may_copy_files = job.connections.dumped and claim in job.volumes.copied
         is_certain = job.defect.is_certain and not may_copy_files
-        return Obstacle(job.defect.problem, job.defect.remedy, is_certain=is_certain)
+        remedy = f"{job.defect.remedy}; {THEN_BACK_UP}"
+        return Obstacle(job.defect.problem, remedy, is_certain=is_certain)
     if claim not in job.connections.dumped and job.volumes.lacks_files_of(claim):
         return Obstacle(
             "its volumeMounts or commands leave out files that the workload mounts",

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.durations import HOUR, format_hours, format_minutes
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
     OUTSIDE,
+    THEN_BACK_UP,
     Coverage,
     State,
     Store,
@@ -41,7 +42,8 @@ def by_store(answer: Coverage, copies: Sequence[Coverage] = ()) -> Coverage:
         return replace(answer, remedy=remedy, caused_by=None)
 
     reason = f"{answer.reason}; {_loss(store)}"
-    return replace(answer, state=State.IN_CLUSTER, reason=reason, remedy=_remedy(store))
+    remedy = f"{_remedy(store)}; {THEN_BACK_UP}"
+    return replace(answer, state=State.IN_CLUSTER, reason=reason, remedy=remedy)
 
 
 def _into_itself(answer: Coverage, store: Store) -> Coverage:
@@ -52,6 +54,8 @@ def _into_itself(answer: Coverage, store: Store) -> Coverage:
             remedy += ", and schedule them"
         remedy += "; if the volume has other data too, back it up there"
         answer = replace(answer, saved_by="", last_success="")
+    else:
+        remedy += f"; {THEN_BACK_UP}"
 
     lost_with = "this volume or the cluster" if store.is_in_cluster else "this volume"
     loss = f"backups in {store.description} are stored in this same volume, and are lost with {lost_with}"

@@ -4,9 +4,12 @@ import pytest
 
 from pytest_k8sha.core import clock
 from tests.unit.disaster_recovery.backup.test_recovery_points import (
+    DB,
     DUMP,
+    MINIO,
     ON_CLAIM,
     TO_CLOUD,
+    TO_MINIO,
     UPLOAD,
     job,
     result_of,
@@ -132,3 +135,9 @@ OLD_SCRIPT = to_bucket("new", f"{DUMP} > /tmp/a")
 )
 def test_a_success_from_before_a_change_does_not_count(jobs, status):
     assert status_of(to_bucket("new"), *jobs) == status
+
+
+@pytest.mark.parametrize("script", [TO_MINIO, f"{DUMP} -s | {UPLOAD}", f"{DUMP} > /tmp/a"])
+def test_the_remedy_for_a_store_or_script_ends_with_a_new_backup(script):
+    _, findings = result_of(*DB, *MINIO, job(script))
+    assert findings["db"].remedy.endswith("create a backup")
