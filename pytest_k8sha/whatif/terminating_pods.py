@@ -36,7 +36,10 @@ def block_replacement(
 def _exceeds_pod_count(
     state: Rescheduling, replica: Replica, terminating: Sequence[Replica]
 ) -> bool:
-    """Only ``count/pods`` still counts a pod after its grace period. Any replacement may be the last one."""
+    """Whether a quota on ``count/pods`` rejects the replacement, if it is the last one to be created.
+
+    Other quotas release a pod at their first recount after its grace period.
+    """
     quotas = []
     for quota in state.admission.quotas[replica.namespace]:
         hard = value_at(quota, "status.hard") or {}

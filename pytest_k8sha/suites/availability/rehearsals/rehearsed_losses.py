@@ -109,6 +109,7 @@ def judge_zones(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
       the pods of a StatefulSet, does not move a ReadWriteOnce volume, and evicts nothing from a
       small zone that has lost most of its nodes. The old pods also still count for a quota on
       `count/pods`, and for a workload's required affinity or anti-affinity to its own pods.
+      Other full quotas only delay the replacements until the next recount, by default every 5 minutes.
     - An operator, another scheduler, or a device or volume driver acts. None runs on the copy.
     - The workload needs no quorum: a StatefulSet or an operator keeps half of its ready pods, but
       no majority of its members.
