@@ -51,6 +51,10 @@ NOT_COMMANDS = {
     ): "the caller of `cluster.kubectl` writes the arguments",
     ("clusters/verbs/verbs.py", "f'kubectl {verb[0]}'"): "names the feature that needs real pods",
     ("rules/lint/containers/kubectl.py", "kubectl {"): "describes a command in the user's manifest",
+    (
+        "disaster_recovery/backup/coverage/jobs/containers.py",
+        "shlex.join",
+    ): "input for our shell parser, which is neither printed nor run",
     ("clusters/cleanup/recover.py", "k8sha recover held"): "a sentence",
     ("reports/html.py", "k8sha report · run"): "a title",
     ("systems/kind/command.py", "kind create cluster {outcome}"): "a sentence",
