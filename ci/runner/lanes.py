@@ -80,6 +80,11 @@ class Lane:
         return not _UNRELATED.fullmatch(file)
 
     @property
+    def width(self) -> float:
+        """Its places, for the order of lanes. All lanes that take at most one place count the same."""
+        return max(self.places, 1)
+
+    @property
     def needs_kind(self) -> bool:
         return self.after == "engine"
 
@@ -176,7 +181,7 @@ def chosen(lanes: dict[str, Lane], words: Sequence[str]) -> list[Lane]:
 
 def in_start_order(lanes: Iterable[Lane]) -> list[Lane]:
     """Returns the widest and longest lanes first, so that the others fit in beside them."""
-    return sorted(lanes, key=lambda lane: (-max(lane.places, 1), -lane.seconds))
+    return sorted(lanes, key=lambda lane: (-lane.width, -lane.seconds))
 
 
 def narrowed(lane: Lane, keyword: str, left: Sequence[str]) -> Lane:
