@@ -42,12 +42,14 @@ def main() -> None:
     clusters = int(sys.argv[2]) if len(sys.argv) > 2 else 200
 
     with TemporaryDirectory() as folder:
+        write_fleet(record, Path(folder), 1)
+        single_seconds, _ = measure("report", Path(folder))
+
         write_fleet(record, Path(folder), clusters)
-        verify_seconds, _ = measure("verify", Path(folder))
         seconds, memory = measure("report", Path(folder))
 
     print(f"report of {clusters} clusters: {seconds:.1f} CPU s, {memory:.0f} MB")
-    print(f"  {seconds / verify_seconds:.1f} times the CPU time of verifying the records")
+    print(f"  {seconds / single_seconds:.1f} times the CPU time of the report of one cluster")
     print(f"  {memory / TARGET_MEGABYTES:.2f} of {TARGET_MEGABYTES} MB")
 
 
