@@ -10,6 +10,7 @@ import click
 
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.text import listed
 
 MAX_PROBLEMS = 30
 """The maximum number of problems that are printed. ``--json`` lists all."""
@@ -129,7 +130,8 @@ def _verify_record(path: Path, head: str | None, length: int | None) -> dict[str
 
     paths = hash_chain.files(path) if path.is_dir() else [path]
     if len(paths) > 1:
-        raise UsageError("the folder holds several records; name one", allowed=map(str, paths))
+        remedy = f"name one of them: {listed(paths)}"
+        raise UsageError("the folder has several records", value=str(path), remedy=remedy)
 
     verification = hash_chain.verify(paths[0], head, length)
     problems = [str(problem) for problem in verification.problems]

@@ -104,6 +104,17 @@ def test_a_resumed_drill_is_whole_and_a_killed_one_is_not(tmp_path: Path) -> Non
         assert CliRunner().invoke(app, ["verify", str(record)]).exit_code == 1
 
 
+def test_a_folder_with_many_records_is_refused_without_listing_all(tmp_path):
+    for number in range(200):
+        (tmp_path / f"record-{number}.jsonl").write_bytes(b"".join(LINES))
+
+    outcome = CliRunner().invoke(app, ["verify", str(tmp_path)])
+
+    assert outcome.exit_code == 2
+    assert "record-0.jsonl" in outcome.output
+    assert outcome.output.count(".jsonl") < 10
+
+
 def test_a_report_keeps_less_than_its_record_in_memory(tmp_path: Path) -> None:
     """Lines are read one by one, and findings share their equal texts."""
     findings = [
