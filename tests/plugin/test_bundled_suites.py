@@ -118,6 +118,29 @@ def test_an_expression_with_a_check_id_can_select_other_files(inner, expression)
     assert "TEN-QUO-001" in check_ids(collect(inner, TENANCY, "-k", expression))
 
 
+@pytest.mark.parametrize(
+    "expression",
+    ["TEN-TOK or TEN-NTE", "ten-tok or ten-net-999", "TEN-TOK or TNE-NET", "not TEN-NTE"],
+)
+def test_a_misspelt_check_id_is_a_usage_error(inner, expression):
+    result = inner.run(str(TENANCY), "--co", "-k", expression)
+
+    assert result.ret == pytest.ExitCode.USAGE_ERROR
+
+
+def test_a_misspelt_check_id_runs_no_test_under_xdist(inner):
+    result = inner.run(str(TENANCY), "-k", "TEN-TOK or TEN-NTE", workers=1)
+
+    assert result.ret == pytest.ExitCode.TESTS_FAILED
+    assert "TEN-NTE" in result.stdout.str()
+    result.assert_outcomes(errors=1)
+
+
+@pytest.mark.parametrize("expression", ["TEN-TOK or RST-WFL-001", "TEN-TOK and not dev-east"])
+def test_a_check_of_another_suite_or_a_cluster_name_is_not_a_misspelt_id(inner, expression):
+    assert "TEN-TOK-001" in check_ids(collect(inner, TENANCY, "-k", expression))
+
+
 def test_a_file_is_not_collected_if_all_of_its_checks_are_skipped(inner, tmp_path):
     selection = select(["tenancy"], skip=["TEN-TOK", "TEN-QUO-001"])
     command = pytest_process.command_line(tmp_path, selection)

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from pytest_k8sha.plugin.collection.bundled_suites import suite_of
+from pytest_k8sha.plugin.collection.keyword_checks import check_keywords
 from pytest_k8sha.plugin.item_state import case_of
 from pytest_k8sha.plugin.options import SELECTION_MARKERS
 
@@ -29,9 +30,12 @@ class Selection:
         self, config: pytest.Config, items: list[pytest.Item]
     ) -> None:
         markers = SELECTION_MARKERS.keys() & _WORD.findall(config.option.markexpr)
-        id_parts = [word for word in _WORD.findall(config.option.keyword.upper()) if "-" in word]
+        keywords = _WORD.findall(config.option.keyword)
+        id_parts = [word.upper() for word in keywords if "-" in word]
         if not markers and not id_parts:
             return
+
+        check_keywords(keywords, items)
 
         for item in items:
             case = case_of(item)

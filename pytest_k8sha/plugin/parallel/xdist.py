@@ -19,6 +19,8 @@ import pytest
 from pytest_k8sha.plugin.parallel.xdist_files import INPUT, MEETING, collected
 
 if TYPE_CHECKING:
+    from collections.abc import Generator
+
     from pytest_k8sha.plugin.session import Session
 
 
@@ -54,10 +56,22 @@ def _has_own_workers(session: Session) -> bool:
 
 
 class Worker:
-    """In a worker: reports which tests need clusters."""
+    """In a worker: reports which tests need clusters, and the usage errors of the collection."""
 
     def __init__(self, session: Session) -> None:
         self.session = session
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_collection_modifyitems(
+        self, config: pytest.Config, items: list[pytest.Item]
+    ) -> Generator[None, None, None]:
+        try:
+            yield
+        except pytest.UsageError as error:
+            # It would end the worker, and xdist would show an internal error without the message.
+            report = pytest.CollectReport("usage", "failed", longrepr=str(error), result=[])
+            config.hook.pytest_collectreport(report=report)
+            items.clear()
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_collection_finish(self, session: pytest.Session) -> None:
