@@ -35,8 +35,11 @@ def require_restartable(obj: Object, name: str) -> None:
             remedy="set spec.updateStrategy.rollingUpdate.partition to 0, or delete the pods",
         )
 
-    # These are no errors: a test may restart only its canary pods, and an operator may delete the old ones.
-    if 0 < partition < replicas:
+    # These are no errors: a test may restart all workloads of a namespace, or only its canary pods, and an operator
+    # may delete the old pods.
+    if replicas == 0:
+        caller.warn(f"{name} has 0 desired pods, so the restart replaces no pod")
+    elif 0 < partition < replicas:
         message = (
             f"the partition of {name} keeps {partition} of its {replicas} pods from restarting"
         )

@@ -340,7 +340,7 @@ class Verbs(WaitVerb):
         all pods. A smaller partition gives a warning, because the pods below it stay. So does the OnDelete strategy,
         with which the restart is complete only when something else has deleted the pods.
 
-        As in kubectl, it succeeds for a workload that is scaled to zero, or a DaemonSet that matches no node.
+        A workload that is scaled to zero, or a DaemonSet that matches no node, also gives a warning.
         """
         target = self._target(reference, namespace)
         require_restartable(target.get(), str(target))

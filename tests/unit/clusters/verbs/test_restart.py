@@ -35,7 +35,8 @@ def test_a_restart_that_replaces_no_pod_is_refused(spec):
     [
         ({}, 0),
         (partition(0), 0),
-        ({"replicas": 0}, 0),
+        ({"replicas": 0}, 1),
+        ({"kind": "DaemonSet", "replicas": None}, 1),
         (partition(2), 1),
         ({"kind": "StatefulSet", "updateStrategy": {"type": "OnDelete"}}, 1),
     ],
