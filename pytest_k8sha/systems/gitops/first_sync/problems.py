@@ -144,7 +144,7 @@ class SyncProblem:
         if self.may_be_bootstrapped:
             return f"confirm that the procedure for a new cluster creates {need.key} before the first sync"
         if self.cause == DEPENDENCY_CYCLE:
-            return "remove one dependency of the cycle"
+            return "remove one dependency of the cycle, but keep those that bring something needed, such as a CRD"
         if need.is_order:
             return f"remove {need.key} from its dependsOn or healthChecks, or keep that object from waiting for it"
         if need.key.kind == WEBHOOK:
@@ -164,6 +164,12 @@ class SyncProblem:
         if kind == HELM_RELEASE and self.provider is self.sync and need.key.kind != CRD:
             return f"have the chart create {origin} before {users}, or run the hook after the installation"
         if kind == APPLICATION and self.provider is self.sync:
+            if self._is_presync_hook():
+                # No phase is earlier. As a hook, what it needs would be deleted and created again by each sync.
+                return (
+                    f"make {users} a Sync hook in a later sync wave than {origin}, "
+                    "and put what must wait for the hook in a still later wave"
+                )
             return f"put {origin} in an earlier phase or sync wave than {users}"
 
         if kind == APPLICATION and self.deadlock and self._deploys_provider(self.deadlock):
@@ -182,6 +188,11 @@ class SyncProblem:
             move = (
                 f"move {users} to a new Kustomization that depends on the one that brings the CRD"
             )
+        elif (
+            need.key.kind == "Namespace" and self.deadlock and self._deploys_provider(self.deadlock)
+        ):
+            # A new Kustomization with the namespace would fail in the same dry run.
+            move = f"move {users} to a new Kustomization that depends on the one that brings {need.key}"
         else:
             move = (
                 f"create {need.key} in a new Kustomization that does not wait for {self.sync.key}"
@@ -190,6 +201,15 @@ class SyncProblem:
 
         annotation = _KEEP.get(kind, _KEEP[APPLICATION])
         return f"{move}. First deploy what you move with the annotation {annotation}, or the running cluster deletes it"
+
+    def _is_presync_hook(self) -> bool:
+        """Whether a PreSync hook needs an object that is no hook."""
+        user = self.need.user
+        origin = self.need.providers[0].origin
+        phases: dict[object, int] = {
+            resource: phase for resource, (phase, _) in argo_cd.positions(self.sync).items()
+        }
+        return phases.get(user, 0) < 0 and phases.get(origin, 0) == 0
 
     def _deploys_provider(self, deadlock: Deadlock) -> bool:
         children = {resource.key for resource in self.sync.resources} - {self.sync.key}

@@ -112,6 +112,17 @@ def test_a_secret_waits_for_its_store(judge):
     assert judge(apps, base, secret, store) == [("failed", "object-too-late:base")]
 
 
+def test_a_cycle_must_keep_the_dependency_that_brings_a_crd(judge):
+    def judged(apps_after, base_after):
+        apps = with_inventory(kustomization("apps", apps_after), QUEUE)
+        base = with_inventory(kustomization("base", base_after), QUEUE_CRD)
+        return [code.partition(":")[0] for _, code in judge(apps, base, QUEUE_CRD)]
+
+    assert "dependency-cycle" in judged("base", "apps")
+    assert judged("", "apps") == ["crd-too-late"]
+    assert judged("base", "") == []
+
+
 def test_a_sync_without_an_inventory_does_not_pass(judge):
     assert judge(kustomization("apps")) == [("not evaluated", "")]
 

@@ -58,6 +58,11 @@ def lint(**folders):
     return sorted(f"{each.severity} {each.object.name} {each.code}" for each in findings)
 
 
+def remedy_of(**folders):
+    (finding,) = [each for each in result_of(**folders).findings if each.rule.id == "LNT-125"]
+    return finding.remedy
+
+
 def test_a_resource_beside_the_release_with_its_crd_is_broken():
     write("charts/broker/Chart.yaml", {"apiVersion": "v2", "name": "broker", "version": "1.0.0"})
     write("charts/broker/crds/queue.yaml", QUEUE_CRD)
@@ -116,6 +121,15 @@ def test_a_crd_in_another_cluster_is_no_provider():
 def test_the_folder_that_flux_bootstraps_is_applied_as_a_whole():
     cluster = [kustomization("cluster"), kustomization("base"), IN_NAMESPACE]
     assert lint(cluster=cluster, base=[NAMESPACE]) == ["error cluster namespace-too-late:base"]
+
+
+def test_the_remedy_moves_what_needs_the_namespace_of_a_child():
+    """A new child with the namespace would not be applied either."""
+    cluster = [kustomization("cluster"), kustomization("base")]
+    remedy = remedy_of(cluster=[*cluster, IN_NAMESPACE], base=[NAMESPACE])
+
+    assert "ConfigMap shop/settings" in remedy
+    assert lint(cluster=[*cluster, kustomization("new", "base")], new=[IN_NAMESPACE]) == []
 
 
 @pytest.mark.parametrize("secret", [SECRET, EXTERNAL_SECRET])
@@ -198,6 +212,18 @@ def test_a_presync_hook_cannot_use_the_service_account_of_the_sync(hook, expecte
         lint(cluster=[application("apps")], apps=[job, make("v1", "ServiceAccount", "web")])
         == expected
     )
+
+
+def test_the_remedy_moves_a_presync_hook_to_the_phase_of_what_it_needs():
+    """No phase is earlier than PreSync, and waves order only the objects of one phase."""
+    job = workload("Job", serviceAccountName="web")
+    account = make("v1", "ServiceAccount", "web")
+    remedy = remedy_of(
+        cluster=[application("apps")], apps=[annotated(job, "hook", "PreSync"), account]
+    )
+
+    assert "Sync" in remedy.split()
+    assert lint(apps=[in_wave(1, annotated(job, "hook", "Sync")), account]) == []
 
 
 def test_argo_cd_moves_namespaces_and_crds_forward():
