@@ -81,7 +81,8 @@ def settings(source: RecoveryInput) -> Iterator[Finding]:
             yield Finding.failed(
                 velero.server,
                 "a restore by Velero 1.16 to 1.18 reads the Deployment named velero, and there is none",
-                remedy="rename the Deployment to velero while no backup runs",
+                remedy="while no backup runs, delete the Deployment and create it again with the name velero. "
+                "Keep its spec and its service account",
                 code="restore-fails",
                 suggestion=velero.version >= (1, 19),
             )
