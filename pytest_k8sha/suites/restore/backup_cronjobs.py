@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
+from pytest_k8sha.core.commands import command
 from pytest_k8sha.core.durations import DAY, format_hours
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.fix import Fix
@@ -203,7 +204,16 @@ def _judge_restore_test(
     if blocked := _blocking_job(cronjob, jobs, now, DAY):
         judge.failed(subject, seen=blocked, remedy=_UNBLOCK, code="restore-test:blocked")
     elif failure := _last_failure(jobs):
-        remedy = "read the log of the job's pod; the backups may be unusable"
+        retry = command(
+            "kubectl -n {} create job {} --from {}",
+            subject.namespace,
+            f"{subject.name}-retry",
+            f"cronjob/{subject.name}",
+        )
+        remedy = (
+            "read the log of the job's pod, because the backups may be unusable; "
+            f"correct the cause, and run `{retry}`"
+        )
         judge.failed(subject, seen=failure, remedy=remedy, code="restore-test:failed")
     else:
         reason = "its name suggests that it tests a restore; if it creates a backup, list it in `applications`"

@@ -110,7 +110,8 @@ _SCHEDULE_DUMPS = (
             "{object} {keeps|keep} backups inside the cluster, where they are lost with it",
             code="store-in-cluster",
             object="cluster",
-            remedy=f"Write the backups to {OUTSIDE}; then create a backup.",
+            remedy=f"Write the backups to {OUTSIDE}; then create a backup. If the old store has a claim, "
+            "back that up too, or delete it when nothing needs its data.",
         ),
         Cause(
             "snapshots-in-same-storage",

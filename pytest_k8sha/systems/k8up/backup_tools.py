@@ -23,6 +23,7 @@ from pytest_k8sha.disaster_recovery.backup.coverage.recency import Recency, rece
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
     OUTSIDE,
     RECENT,
+    THEN_BACK_UP,
     BackupTool,
     Coverage,
     State,
@@ -104,11 +105,11 @@ class _Schedule:
                 self.obj,
                 store=self.backend.store(self.objects, self._default_address(snapshot)),
             )
-            yield (
-                answer
-                if selected.state > State.UNKNOWN
-                else self._judged(answer, selected, snapshot)
-            )
+            if selected.state > State.UNKNOWN:
+                # Until the next Backup, no Snapshot has the claim.
+                yield replace(answer, remedy=f"{answer.remedy}; {THEN_BACK_UP}")
+            else:
+                yield self._judged(answer, selected, snapshot)
 
     def _judged(self, answer: Coverage, selected: Selected, snapshot: Object | None) -> Coverage:
         """Corrects a prediction by what has happened."""

@@ -33,6 +33,10 @@ if TYPE_CHECKING:
 GROUP = "volsync.backube"
 _SKIPPED_EMPTY = "Directory is empty skipping backup"
 """Only this line of its log shows that a successful mover saved nothing."""
+_THEN_COPY = (
+    "then wait for the next copy. If you start one with spec.trigger.manual, remove that field "
+    "afterwards, because it turns off the schedule"
+)
 
 
 def _coverage(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Coverage]:
@@ -121,6 +125,8 @@ class _Source:
             last_success=self._recovery_point(),
             store=self.destination.store,
         )
+        if value_at(self.obj, "spec.trigger.schedule"):
+            answer = replace(answer, then_back_up=_THEN_COPY)
 
         if self.is_paused:
             remedy = f"set spec.paused of {self.name} to false"

@@ -26,6 +26,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
     from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
 
+_OWN_BACKUP = "Back up this volume there too, or delete it when nothing needs its data"
+
 
 def survey(
     objects: ClusterObjects, claims: Sequence[Claim], rpos: Mapping[Claim, float] | None = None
@@ -173,6 +175,6 @@ def _claims_of_lost_stores(
         is_left_out = claim not in best or best[claim].state is State.NOT_SELECTED
         if answer and is_left_out and claim.workload:
             store = Store("", Survives.NOTHING)
-            yield Coverage(
-                claim, State.IN_CLUSTER, reason, answer.remedy, store=store, doubt=answer.doubt
-            )
+            # The claim still has no backup after the others have moved to another store.
+            remedy = f"{answer.remedy}. {_OWN_BACKUP}"
+            yield Coverage(claim, State.IN_CLUSTER, reason, remedy, store=store, doubt=answer.doubt)

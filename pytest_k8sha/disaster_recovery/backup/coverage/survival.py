@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.durations import HOUR, format_hours, format_minutes
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
     OUTSIDE,
-    THEN_BACK_UP,
     Coverage,
     State,
     Store,
@@ -42,7 +41,7 @@ def by_store(answer: Coverage, copies: Sequence[Coverage] = ()) -> Coverage:
         return replace(answer, remedy=remedy, caused_by=None)
 
     reason = f"{answer.reason}; {_loss(store)}"
-    remedy = f"{_remedy(store)}; {THEN_BACK_UP}"
+    remedy = f"{_remedy(store)}; {answer.then_back_up}"
     return replace(answer, state=State.IN_CLUSTER, reason=reason, remedy=remedy)
 
 
@@ -55,7 +54,7 @@ def _into_itself(answer: Coverage, store: Store) -> Coverage:
         remedy += "; if the volume has other data too, back it up there"
         answer = replace(answer, saved_by="", last_success="")
     else:
-        remedy += f"; {THEN_BACK_UP}"
+        remedy += f"; {answer.then_back_up}"
 
     lost_with = "this volume or the cluster" if store.is_in_cluster else "this volume"
     loss = f"backups in {store.description} are stored in this same volume, and are lost with {lost_with}"
@@ -120,7 +119,11 @@ def by_rpo(objects: ClusterObjects, answer: Coverage, rpo: float | None) -> Cove
         reason = (
             f"{answer.reason}, but the backup from {answer.last_success} is older than {objective}"
         )
-        remedy = f"back up often enough for {objective}, or archive continuously; or agree on a longer RPO"
+        # Under a shorter interval, the last backup is overdue until there is a new one.
+        remedy = (
+            f"back up often enough for {objective}, or archive continuously; {answer.then_back_up}. "
+            "If the data does not need that, agree on a longer RPO"
+        )
         return replace(answer, state=State.EXCEEDS_RPO, reason=reason, remedy=remedy)
     if age is None or answer.is_age_minimum:
         reason = f"{answer.reason}, but the objects do not show whether that meets {objective}"

@@ -120,6 +120,8 @@ class Coverage:
     """The name of the system that gave the answer. Only `survey` sets this."""
     misses_its_target: bool = False
     """Whether the schedule is set up for the volumes of the claim's namespace, and copies none of them."""
+    then_back_up: str = THEN_BACK_UP
+    """Replaces `THEN_BACK_UP` for a tool that needs further steps."""
 
     @property
     def survives(self) -> Survives:

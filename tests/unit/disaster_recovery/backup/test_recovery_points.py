@@ -16,6 +16,7 @@ from pytest_k8sha.core.kubernetes.well_known_labels import REGION, SERVICE_NAME
 from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
 from pytest_k8sha.disaster_recovery.backup.coverage.recovery_points import TABLE
 from pytest_k8sha.disaster_recovery.backup.coverage.stores import stores_of
+from pytest_k8sha.disaster_recovery.backup.coverage.tools import THEN_BACK_UP
 from pytest_k8sha.disaster_recovery.backup.plan import RestorePlan
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.restore.coverage import check_coverage
@@ -243,6 +244,17 @@ def test_a_dump_that_leaves_the_cluster_passes(case):
     assert (rows["db"].status, rows["db"].survives) == ("backed-up", "cluster")
 
 
+def test_the_store_needs_one_more_step_than_the_data_in_it():
+    """After the dumps have moved to another store, its claim still has no backup."""
+    _, before = result_of(*DB, *LOST["minio"])
+    _, moved = result_of(*DB, *MINIO, job(TO_CLOUD))
+    _, copied = result_of(*DB, *MINIO, job(TO_CLOUD), upload("minio"))
+
+    assert before["minio"].remedy.startswith(before["db"].remedy)
+    assert before["minio"].remedy != before["db"].remedy
+    assert (moved["minio"].code, copied["minio"].is_passed) == ("not-selected", True)
+
+
 def test_a_stale_copy_of_the_store_does_not_help():
     rows, _ = result_of(*DB, *LOST["minio"], upload("minio", 210 * DAY))
     assert rows["db"].status == "in-cluster"
@@ -334,6 +346,19 @@ def test_the_age_is_compared_with_the_rpo_of_the_data_or_its_callers(tmp_path, s
 
     _, findings = result_of(*DB, *web, job(TO_CLOUD), plan=RestorePlan(bia=bia))
     assert findings["db"].code == code
+
+
+def test_a_shorter_interval_meets_the_rpo_only_after_a_new_backup():
+    def finding(schedule, success):
+        cronjob = job(TO_CLOUD, success=success)
+        cronjob["spec"]["schedule"] = schedule
+        plan = RestorePlan.model_validate({"objectives": {"rpo": "1h"}})
+        return result_of(*DB, cronjob, plan=plan)[1]["db"]
+
+    daily = finding("@daily", 12 * HOUR)
+    assert (daily.code, THEN_BACK_UP in daily.remedy) == ("exceeds-rpo", True)
+    assert finding("*/30 * * * *", 12 * HOUR).code == "backup-overdue"
+    assert finding("*/30 * * * *", 60).is_passed
 
 
 def snapshots(driver):

@@ -388,3 +388,6 @@ def test_the_job_that_stops_a_backup_or_a_restore_test_is_named(name, policy, en
     (finding,) = judge.findings
     assert (finding.code if finding.is_failed else "") == code
     assert [value for value in ("backup-02", "15 days") if value in finding.seen] == values
+
+    # Only a later Job removes the failure, and the next scheduled one may be a month away.
+    assert (f"--from cronjob/{name}" in finding.remedy) == (code == "restore-test:failed")

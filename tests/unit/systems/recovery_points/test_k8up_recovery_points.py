@@ -5,7 +5,7 @@ from functools import partial
 import pytest
 
 from pytest_k8sha.clusters.providers.twin.redaction import redact
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import State
+from pytest_k8sha.disaster_recovery.backup.coverage.tools import THEN_BACK_UP, State
 from pytest_k8sha.systems.k8up.backends import Backend
 from pytest_k8sha.systems.k8up.backup_tools import BACKUP_TOOLS
 from tests.unit.rules.workloads.test_health import DAY, HOUR, ago, make
@@ -111,6 +111,14 @@ def test_the_state_of_a_schedule_on_a_cluster_and_on_its_copy(objects, state, vi
 )
 def test_a_successful_backup_does_not_cover_a_claim_that_it_skips(data, state):
     assert answer(GOOD, data).state is state
+
+
+def test_a_claim_that_was_skipped_fails_until_the_next_backup():
+    objects = [schedule(), backup(), snapshot("/data/data-2")]
+
+    assert answer(objects, claim(annotations=OPTED_OUT)).remedy.endswith(THEN_BACK_UP)
+    assert answer(objects).state is State.NO_DATA
+    assert answer([*objects, snapshot()]).state is State.COVERED
 
 
 def test_the_operator_can_require_the_annotation():

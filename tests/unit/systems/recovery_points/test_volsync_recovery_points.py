@@ -143,6 +143,15 @@ def test_two_claims_cannot_share_a_repository():
     assert answer(objects).state is State.BLOCKED
 
 
+def test_the_remedy_for_a_store_names_the_trigger_that_must_not_stay():
+    """A copy on demand needs a manual trigger, which turns off the schedule."""
+    inside = answer([source(), repository(f"s3:{MINIO_URL}/backups")])
+    triggered = answer([source(trigger={**DAILY, "manual": "a"}), repository()])
+
+    assert (inside.state, "spec.trigger.manual" in inside.remedy) == (State.IN_CLUSTER, True)
+    assert triggered.state is State.BLOCKED
+
+
 def test_the_recovery_point_is_the_start_of_the_copy():
     result = answer([source(status={"lastSyncDuration": "2h0m0s"}), repository()])
     assert seconds_of(result.last_success) == NOW - 3 * HOUR
