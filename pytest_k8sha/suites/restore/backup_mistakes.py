@@ -30,6 +30,7 @@ _CAUSES = [
     ),
 ]
 _CODES = ("no-pipefail", "failure-ignored", "unknown-container", "dump-from-any-member")
+_WORKLOADS = ("DaemonSet", "Deployment", "StatefulSet")
 
 
 @check(
@@ -50,12 +51,22 @@ def check_backups(cluster: Cluster, judge: Judge) -> None:
     """
     # A backup often runs in a system namespace.
     live = LiveObjects(cluster, judge)
-    mistakes = [
-        *live.object_mistakes("LNT-005"),
-        *live.container_warnings(backups.backup_jobs, ["CronJob"]),
-    ]
+    mistakes = list(live.object_mistakes("LNT-005"))
+    # So far, workloads have been listed only for a Schedule with hooks or a selector.
+    live.need_as_context(_WORKLOADS)
+
+    mistakes += live.container_warnings(backups.backup_jobs, ["CronJob"])
+    if _has_dump_job(live):
+        live.need_as_context([*_WORKLOADS, "Service"])
+
     live.report(
         as_finding(mistake, suggestion=severity_of(mistake) != "error")
         for mistake in mistakes
         if cause_code(mistake) in _CODES
     )
+
+
+def _has_dump_job(live: LiveObjects) -> bool:
+    pods = [pod for pod in live.scope.pods if pod.owner["kind"] == "CronJob"]
+    containers = [container for pod in pods for container in pod.containers if container.argv]
+    return any(any(backups.dumps_of(container.scripts[0])) for container in containers)

@@ -91,6 +91,12 @@ class LiveObjects:
             self._judge.gaps.add(plural_of(kind), self._refusals[kind])
         return [plural_of(kind) for kind in missing]
 
+    def need_as_context(self, kinds: Iterable[str]) -> None:
+        """Notes that objects of these built-in kinds can make others fail. If a list was refused, none can pass."""
+        for kind in kinds:
+            if kind in self._refusals:
+                self._judge.gaps.add(plural_of(kind), self._refusals[kind], affects_others=True)
+
     def report(self, findings: Iterable[Finding]) -> None:
         """Adds one finding for each object and code, and a pass for each other object that was examined."""
         unique: dict[tuple[str, str], Finding] = {}

@@ -114,6 +114,36 @@ def test_backups_pass_only_if_every_kind_of_backup_was_read(kind, expected):
     assert judged(check_backups, [schedule], forbidden=[kind]).conclude()[0] is expected
 
 
+def backup_with_hook():
+    hook = {"exec": {"container": "old", "command": ["sync"]}}
+    resource = {"labelSelector": {"matchLabels": {"app": "db"}}, "pre": [hook]}
+    template = {"hooks": {"resources": [resource]}}
+    return manifest("velero.io/v1", "Schedule", "velero/daily", template=template)
+
+
+def backup_with_dump():
+    container = {"name": "dump", "image": "postgres:17", "command": ["pg_dump", "-h", "db"]}
+    job = {"spec": {"template": {"spec": {"containers": [container]}}}}
+    return manifest("batch/v1", "CronJob", "back/dump", schedule="@daily", jobTemplate=job)
+
+
+@pytest.mark.parametrize(
+    ("backup", "kind"),
+    [
+        (backup_with_hook, "StatefulSet"),
+        (backup_with_dump, "StatefulSet"),
+        (backup_with_dump, "Service"),
+    ],
+)
+def test_a_hook_or_a_dump_does_not_pass_without_the_objects_that_it_refers_to(backup, kind):
+    assert judged(check_backups, [backup()]).conclude()[0] is Verdict.PASSED
+
+    judge = judged(check_backups, [backup()], forbidden=[kind])
+
+    assert judge.conclude()[0] is Verdict.INCONCLUSIVE
+    assert [finding for finding in judge.findings if finding.is_passed] == []
+
+
 @pytest.mark.parametrize(
     ("is_twin", "expected"), [(False, Verdict.FAILED), (True, Verdict.NOT_EVALUATED)]
 )
