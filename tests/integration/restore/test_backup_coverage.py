@@ -16,6 +16,7 @@ from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.clusters.providers.twin import origin
 from pytest_k8sha.clusters.providers.twin.placeholders import placeholder
@@ -27,18 +28,31 @@ from pytest_k8sha.disaster_recovery.backup.plan import RestorePlan
 from pytest_k8sha.rules import mutants, permissions
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.mutants import Mutant
+from pytest_k8sha.suites.restore.backup_cronjobs import check_jobs_succeed
 from pytest_k8sha.suites.restore.backup_mistakes import check_backups
 from pytest_k8sha.suites.restore.coverage import check_coverage
-from pytest_k8sha.systems import cloudnativepg, csi_snapshots, longhorn, velero
+from pytest_k8sha.systems import (
+    cloudnativepg,
+    csi_snapshots,
+    k8up,
+    longhorn,
+    postgres,
+    velero,
+    volsync,
+)
 from pytest_k8sha.systems.velero.last_success import check_last_success
 from pytest_k8sha.systems.velero.scope import check_scope
 from tests import detection
-from tests.integration.helpers.statuses import defined, kept, schemaless_crd
+from tests.integration.helpers.statuses import defined, kept, schemaless_crd, times
+
+
+def mutants_of(package):
+    folder = package.SYSTEM.fixtures / "mutants" / "coverage"
+    return {mutant.name: mutant for mutant in mutants.load([folder]).values()}
+
 
 BASE = velero.SYSTEM.fixtures / "coverage.yaml"
-MUTANTS = {
-    m.name: m for m in mutants.load([velero.SYSTEM.fixtures / "mutants" / "coverage"]).values()
-}
+MUTANTS = mutants_of(velero)
 VELERO_KINDS = ("Schedule", "Backup", "BackupStorageLocation", "VolumeSnapshotLocation")
 PASSED, FAILED, SKIPPED = Verdict.PASSED, Verdict.FAILED, Verdict.NOT_EVALUATED
 
@@ -66,16 +80,35 @@ class Lab:
 
         eventually(is_gone, what=f"{group} is no longer served", timeout=60)
 
-    def judge(self, *patches, overlay=(), mutant=None):
-        """Applies the base set-up with changes in new namespaces, and returns the judge of each check."""
+    @contextmanager
+    def reading_secrets(self):
+        """Lets the login read Secrets for the duration of the block."""
+        roles = self.admin.resource("rbac.authorization.k8s.io/v1", "ClusterRole")
+        rules = roles.get(permissions.FIRST_LOOK)["rules"]
+        secrets = {"apiGroups": [""], "resources": ["secrets"], "verbs": ["get", "list"]}
+        roles.patch(permissions.FIRST_LOOK, {"rules": [*rules, secrets]})
+        try:
+            yield
+        finally:
+            roles.patch(permissions.FIRST_LOOK, {"rules": rules})
+
+    def reader(self):
+        """Returns the cluster as the login sees it now."""
+        state = replace(self.admin.state, kubeconfig=self.login)
+        return Cluster(
+            state, LocalProvider(), run=self.admin.run, private=self.folder, ceiling=Impact.OBSERVE
+        )
+
+    def judge(self, *patches, overlay=(), mutant=None, base=BASE):
+        """Applies a set-up with changes in new namespaces, and returns the judge of each check."""
         mutant = mutant or Mutant(
             title="a variant", checks=["RST-COV-001"], patch=list(patches), overlay=list(overlay)
         )
         spaces = {name: self.admin.create_namespace(name) for name in ("shop", "velero")}
         try:
-            with kept(self.admin, mutant, BASE, {**spaces, "now": days_ago(0.5)}):
+            with kept(self.admin, mutant, base, {**spaces, "now": days_ago(0.5)}):
                 eventually(lambda: self._is_running(spaces), what="the pods run", timeout=90)
-                return self._run_checks(spaces["shop"])
+                return self._run_checks(spaces["shop"], RestorePlan.model_validate(mutant.plan))
         finally:
             for name in spaces.values():
                 self.admin.delete_namespace(name, wait=False)
@@ -93,13 +126,10 @@ class Lab:
             for obj in agents
         )
 
-    def _run_checks(self, namespace):
-        state = replace(self.admin.state, kubeconfig=self.login)
-        reader = Cluster(
-            state, LocalProvider(), run=self.admin.run, private=self.folder, ceiling=Impact.OBSERVE
-        )
+    def _run_checks(self, namespace, plan):
+        reader = self.reader()
         judges = {"RST-COV-001": Judge(), "RST-VEL-008": Judge(), "RST-VEL-009": Judge()}
-        check_coverage(reader, [namespace], judges["RST-COV-001"], RestorePlan())
+        check_coverage(reader, [namespace], judges["RST-COV-001"], plan)
         with suppress(NotEvaluated, ApiError):  # its judge then has no findings
             check_scope(reader, judges["RST-VEL-008"])
             check_last_success(reader, judges["RST-VEL-009"])
@@ -178,7 +208,8 @@ class TestWithVelero:
     @pytest.fixture(scope="class", autouse=True)
     @classmethod
     def _kinds(cls, lab):
-        with lab.kinds("velero.io", *VELERO_KINDS):
+        snapshots = csi_snapshots.SYSTEM.fixtures / "crd.yaml"
+        with defined(lab.admin, snapshots), lab.kinds("velero.io", *VELERO_KINDS):
             yield
 
     @pytest.mark.proof
@@ -324,6 +355,71 @@ class TestWithVelero:
             FAILED,
             False,
         )
+
+
+BASES = {
+    "volsync": volsync.SYSTEM.fixtures / "volsync.yaml",
+    "k8up": k8up.SYSTEM.fixtures / "k8up.yaml",
+}
+
+
+class TestWithVolSyncAndK8up:
+    MUTANTS = mutants_of(volsync) | mutants_of(k8up)
+
+    @pytest.fixture(scope="class", autouse=True)
+    @classmethod
+    def _kinds(cls, lab):
+        with (
+            defined(lab.admin, volsync.SYSTEM.fixtures / "crd.yaml"),
+            defined(lab.admin, k8up.SYSTEM.fixtures / "crd.yaml"),
+        ):
+            yield
+
+    @pytest.mark.parametrize("tool", BASES)
+    def test_the_good_set_up_passes_with_and_without_access_to_secrets(self, lab, tool):
+        without = lab.judge(base=BASES[tool])["RST-COV-001"]
+        with lab.reading_secrets():
+            with_secrets = lab.judge(base=BASES[tool])["RST-COV-001"]
+
+        assert [f.verdict for f in (*without.findings, *with_secrets.findings)] == [PASSED, PASSED]
+
+    @pytest.mark.parametrize("name", MUTANTS)
+    def test_the_mutant_fails(self, lab, name):
+        """Only a Secret has the address of VolSync's repository."""
+        mutant = self.MUTANTS[name]
+        with lab.reading_secrets():
+            judges = lab.judge(mutant=mutant, base=BASES[mutant.base])
+        detection.assert_detected(mutant, judges)
+
+
+@pytest.mark.proof
+class TestRestoreTests:
+    BASE = postgres.SYSTEM.fixtures / "restore-test.yaml"
+    MUTANTS = mutants_of(postgres)
+
+    def judge(self, lab, mutant):
+        # The Job needs the UID of its CronJob.
+        namespace = lab.admin.create_namespace("shop")
+        objects = manifests.load([self.BASE], {**times(), "shop": namespace, "cronjob": "unknown"})
+        (owner,) = lab.admin.apply([each for each in objects if each["kind"] == "CronJob"])
+        values = {"shop": namespace, "cronjob": owner["metadata"]["uid"]}
+
+        judge = Judge()
+        try:
+            with kept(lab.admin, mutant, self.BASE, values):
+                check_jobs_succeed(lab.reader(), RestorePlan(), judge)
+        finally:
+            lab.admin.delete_namespace(namespace, wait=False)
+        return judge
+
+    def test_one_that_succeeds_does_not_count_as_a_backup(self, lab):
+        judge = self.judge(lab, Mutant(title="unchanged", checks=["RST-JOB-001"]))
+        assert [finding.verdict for finding in judge.findings] == [SKIPPED]
+
+    @pytest.mark.parametrize("name", MUTANTS)
+    def test_the_mutant_fails(self, lab, name):
+        mutant = self.MUTANTS[name]
+        detection.assert_detected(mutant, {"RST-JOB-001": self.judge(lab, mutant)})
 
 
 def test_a_cluster_without_a_tool_has_one_finding(lab):

@@ -7,15 +7,17 @@ from tempfile import mkdtemp
 
 import pytest
 
+from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core import clock
 from pytest_k8sha.disaster_recovery.backup import plan
 from pytest_k8sha.disaster_recovery.backup.manifests import backup
 from pytest_k8sha.rules.mutants import Mutant
+from pytest_k8sha.systems import k8up, volsync
 from pytest_k8sha.systems.etcd import restore, snapshot
 from tests.integration.helpers import s3
 from tests.integration.whatif.helpers.source_objects import workload
 from tests.mutants.setups import GOOD_PLAN, Setups
-from tests.properties.helpers.setups import FIXTURES, MUTANTS, Setup, named_mutants
+from tests.properties.helpers.setups import FIXTURES, MUTANTS, Setup, mutants_of, named_mutants
 
 VAULT = FIXTURES / "restore" / "vault.yaml"
 GOOD = Mutant(
@@ -75,6 +77,11 @@ def _undeclared_call():
     )
 
 
+def _backup_tool(name, system):
+    crds = manifests.load([system.fixtures / "crd.yaml"])
+    return Setup(name, mutants_of("coverage", name), [system.fixtures / f"{name}.yaml"], crds)
+
+
 SETUPS = [
     Setup(
         "backups",
@@ -94,4 +101,6 @@ SETUPS = [
         named_mutants("applications", "job-fails-unseen", "job-suspended", "job-too-old"),
         [Path(__file__).with_name("backup_job.yaml")],
     ),
+    _backup_tool("volsync", volsync.SYSTEM),
+    _backup_tool("k8up", k8up.SYSTEM),
 ]

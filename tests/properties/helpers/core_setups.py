@@ -9,7 +9,7 @@ import yaml
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.rules.mutants import Change
 from pytest_k8sha.rules.tenancy.models.registry import Models
-from pytest_k8sha.systems import tenant_crd, velero
+from pytest_k8sha.systems import csi_snapshots, tenant_crd, velero
 from tests.integration.helpers import metrics
 from tests.integration.helpers.statuses import schemaless_crd
 from tests.integration.helpers.storage_plugin import PLUGIN_CRDS, POOLS
@@ -167,6 +167,9 @@ SETUPS = [
         "coverage",
         mutants_of("coverage", "coverage"),
         [velero.SYSTEM.fixtures / "coverage.yaml"],
-        [schemaless_crd("velero.io", kind) for kind in VELERO_KINDS],
+        [
+            *(schemaless_crd("velero.io", kind) for kind in VELERO_KINDS),
+            *manifests.load([csi_snapshots.SYSTEM.fixtures / "crd.yaml"]),
+        ],
     ),
 ]

@@ -19,6 +19,9 @@ UNUSED_MUTANTS = {
     "restarts/image-deleted": "it needs an image registry",
     "losses/good": "each variation starts a copy; losses/all also has workloads that pass",
     "changes/good": "without a change, there is nothing to rehearse",
+    "volsync/good": "the copies in other namespaces really share its restic repository",
+    "volsync/volsync-source-deleted": "the copies in other namespaces bring back a backup tool",
+    "volsync/volsync-secret-missing": "without Secrets, a recent copy passes with an unknown place",
 }
 """Mutants that fail their checks only with something that the shared cluster lacks."""
 
