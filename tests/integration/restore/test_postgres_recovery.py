@@ -47,6 +47,8 @@ MUTANTS = {
     mutant.name: mutant
     for mutant in mutants.load([SYSTEM.fixtures / "mutants" / "postgres-recovery"]).values()
 }
+# These need one tool or a plan of their own, so each has its own test.
+SEPARATE_MUTANTS = {"pg-only-wal", "pg-order-lost", "pg-short-rto", "pg-value-changed"}
 ALL_ORDERS = "SELECT count(*) = 4 FROM orders"
 K8SHA = Path(sys.executable).with_name("k8sha")
 PRODUCTION_SETTINGS = """
@@ -206,6 +208,11 @@ def assert_verdict(judge, expected):
     assert verdict is expected, reason
 
 
+def assert_only_failure(judge, mutant):
+    detection.assert_detected(MUTANTS[mutant], {CHECK: judge})
+    assert len(detection.failures(judge)) == 1
+
+
 def was_contacted(listener):
     with selectors.DefaultSelector() as selector:
         selector.register(listener, selectors.EVENT_READ)
@@ -269,7 +276,7 @@ def damage(backup, mutant):
 
 
 @both_tools
-@pytest.mark.parametrize("name", MUTANTS)
+@pytest.mark.parametrize("name", sorted(MUTANTS.keys() - SEPARATE_MUTANTS))
 def test_a_defect_fails_with_its_cause(backup, name):
     """The plan has no query that could reveal the defect."""
     del backup.entry["query"]
@@ -282,17 +289,35 @@ def test_a_defect_fails_with_its_cause(backup, name):
 
 
 @pytest.mark.parametrize("tool", ["barman"])
-def test_a_changed_value_in_a_valid_tar_file_fails(backup):
+def test_a_changed_value_in_a_valid_tar_file_fails(backup, production):
+    """The command in the remedy works on a primary without the extension amcheck."""
     backup.edit("data.tar", lambda tar: tar.replace(b"original note", b"modified note"))
 
-    assert detection.codes(backup.check()) == ["data-corrupt"]
+    judge = backup.check()
+
+    assert_only_failure(judge, "pg-value-changed")
+    command = judge.findings[0].remedy.split("`")[1]
+    production.primary.run(*command.split())
 
 
 @pytest.mark.parametrize("tool", ["barman"])
 def test_wal_without_a_base_backup_fails(backup):
     backup.delete("/base/")
 
-    assert detection.codes(backup.check()) == ["no-base-backup"]
+    assert_only_failure(backup.check(), "pg-only-wal")
+
+
+@pytest.mark.parametrize(
+    ("deleted", "code"), [("/backup.info", "no-base-backup"), ("/backup/", "wrong-server-name")]
+)
+def test_a_stanza_without_backup_info_must_be_created_again(backup, deleted, code):
+    """pgBackRest takes no backup into such a stanza."""
+    backup.delete(deleted)
+
+    (finding,) = backup.check().findings
+
+    assert finding.code == code
+    assert "stanza-create" in finding.remedy
 
 
 @both_tools
@@ -384,7 +409,11 @@ def test_a_source_without_a_system_identifier_passes_only_with_a_query(backup):
 def test_a_false_query_fails(backup):
     backup.entry["query"] = "SELECT count(*) = 5 FROM orders"
 
-    assert detection.codes(backup.check()) == ["query-failed"]
+    assert_only_failure(backup.check(), "pg-order-lost")
+
+
+def test_a_recovery_that_exceeds_the_rto_fails(idle_backup):
+    assert_only_failure(idle_backup.check(objectives={"rto": 0.01}), "pg-short-rto")
 
 
 def test_a_foreign_table_reaches_no_server(backup, peer):

@@ -33,10 +33,14 @@ class Defect(StrEnum):
 
 
 class DefectiveBackup(K8shaError):
-    """The backup is at fault, and not this machine or the connection to the store."""
+    """The backup is at fault, and not this machine or the connection to the store.
 
-    def __init__(self, defect: Defect, problem: str) -> None:
+    ``advice`` is a sentence that follows the remedy of the defect.
+    """
+
+    def __init__(self, defect: Defect, problem: str, *, advice: str = "") -> None:
         self.defect = defect
+        self.advice = advice
         super().__init__(problem)
 
 

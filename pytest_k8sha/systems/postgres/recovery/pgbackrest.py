@@ -36,6 +36,9 @@ _NO_STANZA = 1
 _NO_BACKUP = 2
 _NO_BACKUP_INFO = 3
 
+_NEW_PATH = "run stanza-create with a new repository path, which archiving and the restore plan must then use"
+"""Without backup.info, both `backup` and `stanza-create` fail in the present path."""
+
 _DAMAGE = {
     26: "has a wrong checksum",
     29: "is truncated or corrupt",
@@ -66,9 +69,13 @@ class PgBackRest:
         name = self._plan.stanza
         code = stanza["status"]["code"]
         if code == _NO_STANZA:
-            raise DefectiveBackup(Defect.WRONG_SERVER, f"the repository has no stanza {name}")
+            # pgBackRest also answers this if only the folder with the base backups was deleted.
+            problem = f"the repository has no stanza {name}"
+            advice = f"If they are correct, {_NEW_PATH}, and take a base backup"
+            raise DefectiveBackup(Defect.WRONG_SERVER, problem, advice=advice)
         if code == _NO_BACKUP_INFO:
-            raise DefectiveBackup(Defect.NO_BASE_BACKUP, f"stanza {name} has no backup.info")
+            problem = f"stanza {name} has no backup.info"
+            raise DefectiveBackup(Defect.NO_BASE_BACKUP, problem, advice=f"First {_NEW_PATH}")
         if code not in {_OK, _NO_BACKUP}:
             # `info` exits with 0 even if the store denies access.
             message = stanza["repo"][0]["status"]["message"].partition("\n")[0]

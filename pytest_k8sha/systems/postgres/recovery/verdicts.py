@@ -48,12 +48,16 @@ _REMEDIES = {
     Defect.BASE_BACKUP_DAMAGED: f"{_NEW_BACKUP}, and find out what changed the files in the store",
     Defect.WAL_MISSING: f"{_NEW_BACKUP}, and check that no lifecycle rule or job deletes WAL files",
     Defect.WAL_DAMAGED: f"{_NEW_BACKUP}, and check that only this database writes to the archive",
-    Defect.TIMELINE_DIVERGED: "give each database its own empty server name or stanza, and take a base backup there",
-    Defect.ARCHIVING_STOPPED: "correct the archiving error in the primary's log, and set archive_timeout below the RPO",
+    Defect.TIMELINE_DIVERGED: "give each database its own empty server name or stanza, and take a base backup there. "
+    "Then use it in the restore plan and in your recovery manifests, and keep the old archive",
+    Defect.ARCHIVING_STOPPED: "correct the archiving error in the primary's log, and set archive_timeout "
+    f"below the RPO. Then {_NEW_BACKUP}, because WAL may have been lost",
     Defect.TARGET_NOT_REACHED: "choose a time between the end of a base backup and the last archived commit, "
     "or recover without a target time",
-    Defect.DATA_CORRUPT: f"keep the older backups, and run pg_amcheck on the primary; if it is intact, {_NEW_BACKUP}",
-    Defect.QUERY_FAILED: "run the query on the primary; if it is true there, check that this is that database's backup",
+    Defect.DATA_CORRUPT: "keep the older backups, and run `pg_amcheck --all --install-missing` on the primary, "
+    f"which creates the extension amcheck; if the data is intact, {_NEW_BACKUP}",
+    Defect.QUERY_FAILED: "run the query on the primary; if it is true there, check that this is that database's "
+    "backup. Otherwise, correct the query in the restore plan, or find out whether the primary has lost data",
 }
 
 
@@ -86,7 +90,7 @@ class PostgresBackup:
                 recovery = PostgresRecovery(self.plan, self._crunchy_system_id(cluster, findings))
             recovery.run(self.workdir, check_abort)
         except DefectiveBackup as error:
-            outcome = self._failed(error.defect, str(error))
+            outcome = self._failed(error.defect, str(error), error.advice)
         except NotEvaluated as error:
             outcome = Finding.skipped(self._subject(), str(error))
         except (Inconclusive, EnvironmentFailure, FileProblems, RequestError) as error:
@@ -203,8 +207,9 @@ class PostgresBackup:
             reason = "the database has no data checksums, so pg_checksums did not run"
             yield Finding.skipped(self._subject("page checksums"), reason)
 
-    def _failed(self, defect: Defect, seen: str) -> Finding:
-        return Finding.failed(self._subject(), seen, code=str(defect), remedy=_REMEDIES[defect])
+    def _failed(self, defect: Defect, seen: str, advice: str = "") -> Finding:
+        remedy = f"{_REMEDIES[defect]}. {advice}" if advice else _REMEDIES[defect]
+        return Finding.failed(self._subject(), seen, code=str(defect), remedy=remedy)
 
     def _subject(self, aspect: str = "") -> Subject:
         return Subject(f"{self.name}: {aspect}" if aspect else self.name, about=self.plan.ref)

@@ -156,6 +156,8 @@ def test_the_archiving_condition_of_the_cluster_is_evidence(recover):
     findings, _ = recover(age=7200, source=SOURCE, objects=[database])
 
     assert codes(findings) == ["archiving-stopped"]
+    # If WAL was lost, repaired archiving alone leaves a gap.
+    assert "base backup" in findings[0].remedy
 
 
 def test_the_plan_overrides_the_endpoint_of_the_plugin(recover):
