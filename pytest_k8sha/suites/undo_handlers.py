@@ -120,6 +120,12 @@ def _delete_guest_object(cluster: Cluster, undo: Mapping[str, Any]) -> None:
     delete_object(cluster, undo)
 
 
+def _stop_restored_pods(cluster: Cluster, undo: Mapping[str, Any]) -> None:
+    from pytest_k8sha.disaster_recovery.backup.isolation.namespaces import stop_journalled_pods
+
+    stop_journalled_pods(cluster, undo)
+
+
 _CORE_HANDLERS: Ways = {
     COMMAND: _run_command,
     TABLES: _drop_tables,
@@ -127,6 +133,7 @@ _CORE_HANDLERS: Ways = {
     undo_names.STOPPED_CONTAINER: _restart_container,
     undo_names.OUT_OF_SERVICE: _remove_out_of_service_taint,
     undo_names.GUEST_OBJECT: _delete_guest_object,
+    undo_names.RESTORED_PODS: _stop_restored_pods,
     IMAGES: _remove_init_container,
     ACTION: OutOfClusterUndo(_run_action),
     HOME: OutOfClusterUndo(_fail_back, last=True),

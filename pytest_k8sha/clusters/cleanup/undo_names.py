@@ -18,3 +18,6 @@ OUT_OF_SERVICE = "out-of-service"
 
 GUEST_OBJECT = "guest-object"
 """An object that a check created in an existing guest cluster."""
+
+RESTORED_PODS = "restored-pods"
+"""Stops the pods of a test restore, before their NetworkPolicy is deleted."""

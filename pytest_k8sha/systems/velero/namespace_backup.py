@@ -167,7 +167,9 @@ class VeleroBackup(SavedNamespace):
             spec["namespaceMapping"] = {content.namespace: namespace}
 
         restore = Operation(cluster, velero.namespace, "Restore", nonce("k8sha-restore"))
-        cleanup.callback(restore.delete)
+        cleanup.enter_context(
+            operations.journalled_restore(cluster, velero.namespace, restore.name)
+        )
         restore.start(spec)
         ended = restore.await_end(deadline, partial(self._require_progress, restore, namespace, {}))
         failure = restore.failure(ended, velero.server or {})

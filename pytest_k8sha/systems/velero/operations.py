@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.core.errors import NodesSimulated, RequestError
 from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.extension import (
     EnvironmentFailure,
+    K8shaError,
     UndoHandler,
     eventually,
     name_of,
@@ -28,6 +30,7 @@ if TYPE_CHECKING:
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
 UNDO_NAME = "velero-backup"
+RESTORE_UNDO_NAME = "velero-restore"
 
 _DELETION_TIMEOUT = 120.0
 _INSPECTION_INTERVAL = 5.0
@@ -137,9 +140,37 @@ class Operation:
 
     def delete(self) -> None:
         """Deletes the object, and waits for Velero's finalizer. That leaves the data of a Backup in the store."""
-        self.stop()
+        # A Restore may wait in Velero's queue for hours, and has changed nothing yet.
+        phase = value_at(self.find(), "status.phase") or "New"
+        if self.kind != "Restore" or phase != "New":
+            self.stop()
+
         self._resource.delete(self.name, self.namespace, missing_ok=True)
         eventually(lambda: not self.find(), what=f"{self} is deleted", timeout=_DELETION_TIMEOUT)
+
+
+@contextmanager
+def journalled_restore(cluster: Cluster, namespace: str, name: str) -> Iterator[None]:
+    """Ends and deletes the Restore that the block creates, also after SIGKILL.
+
+    That must come before the deletion of its target namespace. Otherwise Velero may create the namespace again,
+    without the NetworkPolicy, or wait for hours for the pods that were in it.
+    """
+    way = {"of": RESTORE_UNDO_NAME, "namespace": namespace, "name": name}
+    entry = undo.begin(cluster, f"Restore {namespace}/{name}", undo_spec=way)
+    try:
+        yield
+    finally:
+        # The journal entry then stays open, so the run's cleanup tries again and reports the error.
+        with suppress(K8shaError):
+            delete_restore(cluster, way)
+            undo.end(cluster, entry)
+
+
+def delete_restore(cluster: Cluster, way: Mapping[str, Any]) -> None:
+    """Ends and deletes a Restore, with its log in the store. Idempotent; see `UndoHandler`."""
+    if cluster.client.discovery.by_plural(GROUP, "restores"):
+        Operation(cluster, way["namespace"], "Restore", way["name"]).delete()
 
 
 def delete_backup(cluster: Cluster, way: Mapping[str, Any]) -> None:
@@ -182,4 +213,7 @@ def delete_repository(cluster: Cluster, namespace: str, volume_namespace: str) -
             repositories.delete(name_of(repository), namespace, missing_ok=True)
 
 
-UNDO_HANDLERS = [UndoHandler(UNDO_NAME, delete_backup)]
+UNDO_HANDLERS = [
+    UndoHandler(UNDO_NAME, delete_backup),
+    UndoHandler(RESTORE_UNDO_NAME, delete_restore),
+]

@@ -18,14 +18,13 @@ from pytest_k8sha.extension import (
     nonce,
 )
 from pytest_k8sha.systems.velero.archive import API, ENDED, Stored
+from pytest_k8sha.systems.velero.operations import journalled_restore
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.extension import Cluster
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 
-_LOG_DELETION_TIMEOUT = 120.0
-"""Seconds for Velero to delete the log of a restore. A log that is left when the server stops stays in the store."""
 _TIMES = ("startTimestamp", "completionTimestamp")
 """The status fields that together identify a backup."""
 _SYNC_TIMEOUT = 150.0
@@ -74,20 +73,13 @@ def restored(
         spec["resourceModifier"] = {"kind": "ConfigMap", "name": name}
 
     try:
-        created = restores.create({"metadata": {"name": name}, "spec": spec}, plan.namespace)
-        yield _await_completion(restores, created, plan.takes)
+        with journalled_restore(cluster, plan.namespace, name):
+            created = restores.create({"metadata": {"name": name}, "spec": spec}, plan.namespace)
+            yield _await_completion(restores, created, plan.takes)
     finally:
-        with suppress(K8shaError):  # they have the run's label, so the run's cleanup deletes them
-            if plan.modifiers:
+        if plan.modifiers:
+            with suppress(K8shaError):  # it has the run's label, so the run's cleanup deletes it
                 config_maps.delete(name, plan.namespace)
-
-            restores.delete(name, plan.namespace)
-            goal = "its log is gone"
-            eventually(
-                lambda: restores.find(name, plan.namespace) is None,
-                what=goal,
-                timeout=_LOG_DELETION_TIMEOUT,
-            )
 
 
 def _await_completion(

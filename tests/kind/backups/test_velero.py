@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import signal
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -13,6 +15,7 @@ from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import Settings
@@ -22,9 +25,11 @@ from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.systems.kind.engine import Engine
 from pytest_k8sha.systems.velero import SYSTEM as VELERO_SYSTEM
 from pytest_k8sha.systems.velero import server
+from pytest_k8sha.systems.velero.archive import API
 from tests import detection
 from tests.integration.helpers import s3, velero_rig
 from tests.integration.helpers.velero_rig import Velero
+from tests.kind import kind_clusters
 from tests.kind.kind_clusters import Images
 from tests.kind.serving_rig import moved
 from tests.kind.shared_velero import gateway
@@ -41,6 +46,20 @@ echo 1961 > /wine/year
 until [ $(($(date +%s) - $(stat -c %Z /wine/year))) -gt 2 ]; do sleep 1; done
 """
 """A file that is older than the backup, by clocks of whole seconds."""
+DRIVER = """
+import sys
+from pathlib import Path
+from pytest_k8sha.disaster_recovery.backup import plan
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.systems.velero import archive, trial_restore
+from tests.kind import kind_clusters
+
+folder, spec, plan_file = sys.argv[1:]
+velero_plan = plan.load(Path(plan_file)).velero
+with kind_clusters.fleet(Path(folder), spec) as fleet:
+    backup = archive.read(velero_plan, Path(folder))
+    trial_restore.restores(Judge(), fleet["prod"], backup, velero_plan)
+"""
 
 
 @pytest.fixture(scope="module")
@@ -157,3 +176,61 @@ def test_the_mutant_fails_its_checks(
     detection.assert_detected(mutant, answers)
     if "volume" in name:
         assert velero.status("Backup", name)["phase"] == "Completed"
+
+
+def scratch_namespaces(cluster):
+    names = map(name_of, cluster.resource("v1", "Namespace").list())
+    return {name for name in names if name.startswith("k8sha-restore")}
+
+
+def restores(cluster):
+    return cluster.resource(API, "Restore").list("velero")
+
+
+def restored_pods(cluster):
+    return cluster.resource("v1", "Pod").list("", labels="velero.io/restore-name")
+
+
+def volumes(cluster):
+    return set(map(name_of, cluster.resource("v1", "PersistentVolume").list()))
+
+
+@pytest.mark.parametrize("created", [restores, restored_pods])
+def test_recover_cleans_up_after_a_killed_restore(created, velero, images, tmp_path, monkeypatch):
+    """Nothing of the restore is left, the original still runs, and Velero completes the next restore."""
+    cluster, name = velero.cluster, str(GOOD.name)
+    eventually(lambda: not scratch_namespaces(cluster), what="earlier tests ended", timeout=120)
+    original_volumes = volumes(cluster)
+
+    cluster.provider.ensure_image(cluster.state, images.probe)
+    monkeypatch.setenv("K8SHA_PROBE_IMAGE", images.probe)
+
+    spec = f"prod=context,kubeconfig={cluster.state.kubeconfig},ceiling=disrupt,uid={cluster.capabilities.uid}"
+    plan_file = velero.write(tmp_path, namespaces=[name], backup=name)
+    log = tmp_path / "driver.log"
+    command = [sys.executable, "-c", DRIVER, str(tmp_path), spec, str(plan_file)]
+    driver = processes.start(command, log=log, cwd=kind_clusters.ROOT, die_with_parent=True)
+    try:
+        eventually(
+            lambda: driver.code is not None or created(cluster),
+            what="the restore has started",
+            timeout=300,
+            interval=0.05,
+            growth=1,
+        )
+    finally:
+        driver.signal(signal.SIGKILL)
+        driver.wait(10)
+    assert restores(cluster), log.read_text()
+
+    (result,) = kind_clusters.recovered(tmp_path)
+
+    assert result.remains == []
+    assert restores(cluster) == []
+    assert restored_pods(cluster) == []
+    assert scratch_namespaces(cluster) == set()
+    eventually(lambda: volumes(cluster) <= original_volumes, what="no volume is left", timeout=120)
+    assert is_ready(cluster.resource("v1", "Pod").get("cellar", name))
+
+    next_restore = velero.ask(tmp_path, "RST-VEL-003", namespaces=[name], backup=name)
+    assert next_restore.verdict is Verdict.PASSED, next_restore.reason

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.clusters.cleanup import undo, undo_names
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError, WaitTimeout
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
-from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.core.model import LABEL_RUN, ObjectRef
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup.isolation import enforcement, policies
@@ -42,6 +43,7 @@ class RestoreIsolation:
     allowed: Mapping[str, list[Object]] = field(default_factory=dict)
     _untested_reason: str = field(default="no probe pod has run", init=False)
     _has_begun: bool = field(default=False, init=False)
+    _journal_entry: int = field(default=0, init=False)
 
     @property
     def runs_pods(self) -> bool:
@@ -64,6 +66,10 @@ class RestoreIsolation:
                     remedy=f"if a second copy of the application can do no harm, {self.opt_out}",
                 )
 
+            way = {"of": undo_names.RESTORED_PODS, "namespaces": list(self.namespaces)}
+            subject = f"restored pods in {listed(self.namespaces)}"
+            self._journal_entry = undo.begin(self.cluster, subject, undo_spec=way)
+
         self._apply(self.allowed)
         self._has_begun = True
 
@@ -72,7 +78,7 @@ class RestoreIsolation:
         if not self.runs_pods:
             return Finding.skipped(SUBJECT, "the nodes are simulated, and send no packets")
 
-        pods = {Key.of(pod): pod for pod in self._pods()}
+        pods = {Key.of(pod): pod for pod in _pods_in(self.cluster, self.namespaces)}
         gap = self._known_gap(pods)
         if gap:
             return Finding.inconclusive(SUBJECT, f"they may have connected to production: {gap}")
@@ -92,26 +98,10 @@ class RestoreIsolation:
         if not self._has_begun or not self.runs_pods:
             return
 
-        # Whatever controls the pods, it cannot replace them under this quota.
-        quotas = self.cluster.resource("v1", "ResourceQuota")
-        quota = {"metadata": {"name": policies.NAME}, "spec": {"hard": {"pods": "0"}}}
-        occupied = {pod["metadata"]["namespace"] for pod in self._pods()}
-        for namespace in occupied:
-            quotas.apply(quota, namespace)
-
-        def have_ended() -> bool:
-            limits = [value_at(quotas.get(policies.NAME, name), "status.hard") for name in occupied]
-            running = [pod for pod in self._pods() if not is_terminated(pod)]
-            for pod in running:
-                location = (name_of(pod), pod["metadata"]["namespace"])
-                self.cluster.resource("v1", "Pod").delete(*location, grace=1, missing_ok=True)
-            return all(limits) and not running
-
-        eventually(have_ended, what="the restored pods have ended", timeout=_STOP_TIMEOUT)
-
-    def _pods(self) -> Iterator[Object]:
-        for namespace in self.namespaces:
-            yield from self.cluster.resource("v1", "Pod").list(namespace)
+        pods = _pods_in(self.cluster, self.namespaces)
+        occupied = {pod["metadata"]["namespace"] for pod in pods}
+        _stop_pods(self.cluster, sorted(occupied))
+        undo.end(self.cluster, self._journal_entry)
 
     def _apply(self, allowed: Mapping[str, list[Object]]) -> None:
         manifest = policies.manifest(self.namespaces, allowed)
@@ -161,3 +151,36 @@ class RestoreIsolation:
             yield f"{listed(sorted(overruling))} may allow what it denies"
         if self._untested_reason:
             yield f"whether it is enforced is unknown: {self._untested_reason}"
+
+
+def stop_journalled_pods(cluster: Cluster, way: Mapping[str, Any]) -> None:
+    """Does what `RestoreIsolation.stop_pods` does, after a run was killed. Idempotent; see `UndoHandler`."""
+    selector = f"{LABEL_RUN}={cluster.run.id}"
+    owned = cluster.resource("v1", "Namespace").list(labels=selector)
+    active = {name_of(namespace) for namespace in owned if not is_being_deleted(namespace)}
+
+    # A namespace without pods needs the quota too, because the restore may still be running.
+    _stop_pods(cluster, [name for name in way["namespaces"] if name in active])
+
+
+def _stop_pods(cluster: Cluster, namespaces: Sequence[str]) -> None:
+    # Whatever controls the pods, it cannot replace them under this quota.
+    quotas = cluster.resource("v1", "ResourceQuota")
+    quota = {"metadata": {"name": policies.NAME}, "spec": {"hard": {"pods": "0"}}}
+    for namespace in namespaces:
+        quotas.apply(quota, namespace)
+
+    def have_ended() -> bool:
+        limits = [value_at(quotas.get(policies.NAME, name), "status.hard") for name in namespaces]
+        running = [pod for pod in _pods_in(cluster, namespaces) if not is_terminated(pod)]
+        for pod in running:
+            location = (name_of(pod), pod["metadata"]["namespace"])
+            cluster.resource("v1", "Pod").delete(*location, grace=1, missing_ok=True)
+        return all(limits) and not running
+
+    eventually(have_ended, what="the restored pods have ended", timeout=_STOP_TIMEOUT)
+
+
+def _pods_in(cluster: Cluster, namespaces: Sequence[str]) -> Iterator[Object]:
+    for namespace in namespaces:
+        yield from cluster.resource("v1", "Pod").list(namespace)

@@ -8,11 +8,12 @@ from types import SimpleNamespace
 import pytest
 from pydantic import ValidationError
 
+from pytest_k8sha.clusters.cleanup import undo_names
 from pytest_k8sha.clusters.kube.discovery import Kind
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.objects import group_of
-from pytest_k8sha.core.model import ObjectRef, Verdict
+from pytest_k8sha.core.model import LABEL_RUN, ObjectRef, Verdict
 from pytest_k8sha.disaster_recovery.backup import real_restores
 from pytest_k8sha.disaster_recovery.backup.isolation import enforcement, namespaces, policies
 from pytest_k8sha.rules.judge import Judge
@@ -23,6 +24,7 @@ from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
     ConnectionOutcome,
     ProbeResult,
 )
+from pytest_k8sha.suites.undo_handlers import WAYS
 from pytest_k8sha.systems.velero import restore_request, trial_restore, volumes
 from tests.unit.addon_clusters import network_policy, resource
 from tests.unit.velero_backups import CLAIM, stored, wanted
@@ -45,6 +47,7 @@ class FakeCluster:
         self.objects = []
         self.events = []
         self.restore_spec = None
+        self.guard = SimpleNamespace(journal=None)
         self.capabilities = SimpleNamespace(known={"nodes:real": ""})
         self.client = SimpleNamespace(discovery=SimpleNamespace(unavailable={}))
         self.snapshot = SimpleNamespace(
@@ -139,6 +142,22 @@ def test_the_policy_exists_for_as_long_as_the_pods(prod):
         "namespace deleted",
     ]
     assert isolation_verdict(judge) is Verdict.PASSED
+
+
+def test_recover_stops_the_pods_only_in_the_namespaces_of_its_run(prod):
+    prod.run = SimpleNamespace(id="killed")
+    prod.objects = [resource("Pod", "copy/worker"), resource("Pod", "not-ours/worker")]
+    owned = {f"{LABEL_RUN}=killed": [resource("Namespace", "copy")]}
+    namespace_list = SimpleNamespace(list=lambda labels: owned[labels])
+    other_kinds = prod.resource
+    prod.resource = lambda version, kind: (
+        namespace_list if kind == "Namespace" else other_kinds(version, kind)
+    )
+
+    WAYS[undo_names.RESTORED_PODS](prod, {"namespaces": ["copy", "not-ours"]})
+
+    assert prod.events == ["ResourceQuota", "pod deleted"]
+    assert prod.objects == [resource("Pod", "not-ours/worker")]
 
 
 @pytest.mark.parametrize(
