@@ -85,7 +85,7 @@ class ScaleUpTrial:
         if answer.cause and answer.cause.code == "rejected":
             if not any(f.code.startswith(_MISSING_FOR_ADMISSION) for f in scale_up.findings):
                 start = Start(_future_pod(scale_up, scale_up.new[0]), answer, answer.cause)
-                _add(scale_up, self._verdicts.of(start), "rejected")
+                _add(scale_up, self._rejection(scale_up, start), "rejected")
             return
 
         for condition in answer.conditions:
@@ -99,6 +99,18 @@ class ScaleUpTrial:
         for replica in scale_up.new:
             own = {key: replica.pod["spec"].get(key) for key in ("volumes", "affinity")}
             self._manifests[replica] = replica.pod | {"spec": spec | own}
+
+    def _rejection(self, scale_up: ScaleUp, start: Start) -> Finding:
+        """Lowering a limit to comply with a LimitRange may leave too little for the load of the primary."""
+        finding = self._verdicts.of(start)
+        for limit_range in scale_up.pod.limit_ranges:
+            if any(resource_bounds.violations(limit_range, scale_up.pod.spec)):
+                remedy = (
+                    f"allow its requests and limits in LimitRange {name_of(limit_range)}, "
+                    f"or change them, but not to less than it uses in {self._primary.name}"
+                )
+                return replace(finding, remedy=remedy)
+        return finding
 
     def _with_sidecars(self, scale_up: ScaleUp, spec: Object) -> Object:
         """Adds the resources of the containers that webhooks have injected in the primary."""

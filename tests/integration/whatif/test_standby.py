@@ -19,6 +19,7 @@ import pytest
 from pytest_k8sha import reports
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.endpoints import ready_endpoints
+from pytest_k8sha.core.kubernetes.patches import merge
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.wait import eventually
@@ -51,14 +52,18 @@ class Clusters:
         shops = [standby_pairs.shop(mutant.name, mutant) for mutant in MUTANTS]
         pairs = [*self.random_pairs, *shops, standby_pairs.shop("good")]
         shared = [source_objects.node(n, f"shared-{n}", {"pool": "shared"}, 32) for n in (1, 2)]
+        in_zone = {"metadata": {"labels": {source_objects.ZONE: standby_pairs.PRIMARY_ZONE}}}
+        primary_nodes = [merge(node, in_zone) for node in shared]
         small = source_objects.node(3, "small", {"pool": "small"}, 1)
-        standby_nodes = [*shared, small, *(node for pair in pairs for node in pair.nodes)]
+        busy = source_objects.node(4, "busy", {"pool": "busy"}, 1)
+        standby_nodes = [*shared, small, busy, *(node for pair in pairs for node in pair.nodes)]
 
-        self._create(stack, "east", shared, [pair.primary for pair in pairs])
+        primaries = [pair.primary for pair in pairs]
+        self._create(stack, "east", primary_nodes, primaries, standby_pairs.PRIMARY_OBJECTS)
         self._create(stack, "west", standby_nodes, [pair.standby for pair in pairs])
         settled(self.clients["west"])
 
-    def _create(self, stack, name, nodes, namespaces):
+    def _create(self, stack, name, nodes, namespaces, own_objects=()):
         folder = self.home.base / "clusters"
         folder.mkdir(exist_ok=True)
         cluster = make(provider_in(folder), folder, name, ProcessId.own(), **OPTIONS)
@@ -66,7 +71,7 @@ class Clusters:
         client = self.clients[name] = client_of(cluster)
         self.contexts[name] = f"context:{name},kubeconfig={cluster.state.kubeconfig}"
 
-        source_objects.create(client, standby_pairs.CLUSTER_OBJECTS)
+        source_objects.create(client, [*standby_pairs.CLUSTER_OBJECTS, *own_objects])
         source_objects.create_nodes(client, nodes)
         with ThreadPoolExecutor(8) as pool:
             list(pool.map(partial(source_objects.create, client), namespaces))

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.kubernetes.patches import merge
+from tests.integration.helpers import metrics
 from tests.integration.whatif.helpers import source_objects as build
 from tests.integration.whatif.helpers.source_objects import HOST, ZONE, manifest
 
@@ -19,6 +20,15 @@ CLUSTER_OBJECTS = [
     manifest(
         "storage.k8s.io/v1", "StorageClass", "disk", provisioner="kubernetes.io/no-provisioner"
     ),
+    manifest("storage.k8s.io/v1", "StorageClass", "dynamic", provisioner="ebs.csi.aws.com"),
+]
+PRIMARY_ZONE = "east-a"
+PRIMARY_HOSTS = {
+    "external-dns.alpha.kubernetes.io/hostname": "registry.east.example.com,api.east.example.com"
+}
+PRIMARY_OBJECTS = [
+    metrics.definition("pods", "PodMetrics", "Namespaced"),
+    merge(build.service("default/gateway"), {"metadata": {"annotations": PRIMARY_HOSTS}}),
 ]
 
 
@@ -40,7 +50,12 @@ def ingress(path, host):
 
 
 def shop(namespace, mutant=None) -> Pair:
-    """A web server and a database, which are at 0 replicas in the standby. A mutant changes the standby."""
+    """A web server and a database, which are at 0 replicas in the standby. A mutant changes the standby.
+
+    With the base ``zonal``, the volume of the primary is in a zone that only the primary has.
+    """
+    is_zonal = mutant and mutant.base == "zonal"
+    topology = (ZONE, PRIMARY_ZONE) if is_zonal else ("pool", "shared")
     mode = {"name": "MODE", "valueFrom": {"configMapKeyRef": {"name": "settings", "key": "mode"}}}
     web = build.container("web") | {"env": [mode]}
     database = build.container("db") | {"envFrom": [{"secretRef": {"name": "login"}}]}
@@ -49,7 +64,7 @@ def shop(namespace, mutant=None) -> Pair:
         manifest("v1", "Namespace", namespace),
         manifest("v1", "Secret", f"{namespace}/login", stringData={"user": "shop"}),
         manifest("v1", "ConfigMap", f"{namespace}/settings", data={"mode": "fast"}),
-        *build.volume(f"{namespace}/data-db-0", "pool", "shared"),
+        *build.volume(f"{namespace}/data-db-0", *topology),
         build.workload("Deployment", f"{namespace}/web", pool | {"containers": [web]}, replicas=2),
         build.workload(
             "StatefulSet",
@@ -65,14 +80,18 @@ def shop(namespace, mutant=None) -> Pair:
     standby = {obj["kind"]: copy.deepcopy(obj) for obj in primary}
     for kind in ("Deployment", "StatefulSet"):
         standby[kind]["spec"]["replicas"] = 0
+
+    overlay = []
     if mutant:
         for change in mutant.patch:
             original = standby.pop(change.kind)
             if not change.delete:
                 standby[change.kind] = merge(original, change.patch)
-        for obj in mutant.overlay:
-            standby[obj["kind"]] = merge(obj, {"metadata": {"namespace": namespace}})
-    return Pair(namespace, primary, list(standby.values()))
+        overlay = [merge(obj, {"metadata": {"namespace": namespace}}) for obj in mutant.overlay]
+
+    usage = [{"name": "db", "usage": {"cpu": "50m", "memory": "100Mi"}}]
+    measured = manifest(metrics.API_VERSION, "PodMetrics", f"{namespace}/db-0", containers=usage)
+    return Pair(namespace, [*primary, measured], [*standby.values(), *overlay])
 
 
 class RandomPair:
