@@ -10,7 +10,18 @@ from pathlib import Path
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.text import plural_of
 from pytest_k8sha.rules.mutants import Mutant
+
+REBUILD_KINDS = [
+    ("kustomize.toolkit.fluxcd.io", "Kustomization"),
+    ("postgresql.cnpg.io", "Cluster"),
+    ("source.toolkit.fluxcd.io", "GitRepository"),
+    ("velero.io", "BackupStorageLocation"),
+    ("volsync.backube", "ReplicationDestination"),
+    ("volsync.backube", "ReplicationSource"),
+]
+"""The custom resources of the mutants in ``fixtures/mutants/rebuild``."""
 
 
 def times() -> dict[str, str]:
@@ -71,7 +82,7 @@ def defined(cluster: Cluster, definitions: Path) -> Iterator[None]:
 def schemaless_crd(group: str, kind: str) -> dict:
     """A CRD that accepts any field. As in Velero, the status is not a subresource."""
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
-    plural = f"{kind.lower()}s"
+    plural = plural_of(kind).lower()
     return {
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",

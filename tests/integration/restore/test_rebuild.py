@@ -11,16 +11,16 @@ from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.model import Impact, Run, Verdict
 from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.restore.rebuild import check_recovery, check_recreation
 from tests import detection
-from tests.integration.helpers.statuses import defined, kept, schemaless_crd
+from tests.integration.helpers.statuses import REBUILD_KINDS, defined, kept, schemaless_crd
 
 BASE = bundled("fixtures", "restore") / "rebuild.yaml"
 MUTANTS = mutants.load([bundled("fixtures", "mutants", "rebuild")])
 CHECKS = {"RST-CLU-001": check_recreation, "RST-CLU-002": check_recovery}
-KINDS = [("kustomize.toolkit.fluxcd.io", "Kustomization"), ("postgresql.cnpg.io", "Cluster")]
 
 
 @pytest.fixture(scope="module")
@@ -35,10 +35,15 @@ def run_checks(local_cluster, tmp_path_factory):
     assert result.exit_code == 0, result.output
     state = replace(admin.state, kubeconfig=login)
 
+    def has_pods(namespace):
+        deployments = admin.resource("apps/v1", "Deployment").list(namespace)
+        return len(admin.resource("v1", "Pod").list(namespace)) >= len(deployments)
+
     def on(mutant):
         namespace = admin.create_namespace("shop")
         judges = {check: Judge() for check in CHECKS}
         with kept(admin, mutant, BASE, {"shop": namespace}):
+            eventually(lambda: has_pods(namespace), what="each Deployment has a pod", timeout=60)
             reader = Cluster(
                 state, LocalProvider(), run=run, private=folder, ceiling=Impact.OBSERVE
             )
@@ -48,7 +53,7 @@ def run_checks(local_cluster, tmp_path_factory):
         return judges
 
     crds = folder / "crds.yaml"
-    crds.write_text("---\n".join(yaml_io.dump(schemaless_crd(*kind)) for kind in KINDS))
+    crds.write_text("---\n".join(yaml_io.dump(schemaless_crd(*kind)) for kind in REBUILD_KINDS))
     with defined(admin, crds):
         yield on
 

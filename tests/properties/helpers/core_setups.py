@@ -11,7 +11,7 @@ from pytest_k8sha.rules.mutants import Change
 from pytest_k8sha.rules.tenancy.models.registry import Models
 from pytest_k8sha.systems import csi_snapshots, tenant_crd, velero
 from tests.integration.helpers import metrics
-from tests.integration.helpers.statuses import schemaless_crd
+from tests.integration.helpers.statuses import REBUILD_KINDS, schemaless_crd
 from tests.integration.helpers.storage_plugin import PLUGIN_CRDS, POOLS
 from tests.properties.helpers.equivalents import containers_of
 from tests.properties.helpers.setups import (
@@ -158,10 +158,7 @@ SETUPS = [
         "rebuild",
         mutants_of("rebuild", "rebuild"),
         [FIXTURES / "restore" / "rebuild.yaml"],
-        [
-            schemaless_crd("kustomize.toolkit.fluxcd.io", "Kustomization"),
-            schemaless_crd("postgresql.cnpg.io", "Cluster"),
-        ],
+        [schemaless_crd(*kind) for kind in REBUILD_KINDS],
     ),
     Setup(
         "coverage",

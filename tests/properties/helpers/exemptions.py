@@ -39,6 +39,7 @@ SAME_MEANING = {
     ("AVL-CNI-003 AVL-ING-002 RST-COV-001 TEN-PLR-001", "a native sidecar"): (
         "Typha, ingress-nginx, Velero and Polaris never run as sidecars; if not found, nothing passes"
     ),
+    ("RST-CLU-002", "a native sidecar"): "the server of Velero never runs as a sidecar",
     ("AVL-STA-004", "pod-level resources"): (
         "a LimitRange of the type Container gives its defaults to a container without resources"
     ),

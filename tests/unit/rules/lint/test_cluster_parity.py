@@ -48,6 +48,8 @@ NEEDS_A_CLUSTER = {
         "karmada/karmada-no-taint-policy",
         "kubefed/kubefed-namespace-not-federated",
         "mesh-objects/istio-services-not-exposed",
+        "rebuild/restores-as-root",
+        "rebuild/velero-under-another-name",
     ],
     "it depends on the nodes, or on where pods run": [
         "availability/anti-affinity-without-room",
