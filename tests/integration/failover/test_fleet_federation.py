@@ -8,7 +8,7 @@ import base64
 import os
 import socket
 import sys
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -23,10 +23,12 @@ from pytest_k8sha.core.model import Run
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.safety import hash_chain
+from pytest_k8sha.disaster_recovery.multicluster.replicas.survey import ReplicaSurvey
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.catalogue import Catalogue
 from tests import detection
 from tests.integration.helpers import local_clusters, name_server
+from tests.integration.helpers.statuses import schemaless_crd
 from tests.mutants import fleets
 
 ROOT = Path(__file__).parents[3]
@@ -308,6 +310,34 @@ def test_a_faulty_propagation_engine_fails_its_checks(engine, fleet, tmp_path):
 
     for mutant in engine_mutants:
         assert_fails_its_checks(mutant, results)
+
+
+def test_a_missing_login_of_a_replica_fails_until_its_secret_is_copied(fleet):
+    (mutant,) = [each for each in MUTANTS if each.name == "replica-lacks-login"]
+    good = manifests.load([FIXTURES / "federation" / "cloudnativepg.yaml"])
+    crd = schemaless_crd("postgresql.cnpg.io", "Cluster")
+
+    def findings_with(objects):
+        for obj in objects:
+            name = "west" if "replica" in obj["metadata"]["name"] else "east"
+            fleet.clusters[name].apply([obj])
+            fleet.clusters[name].snapshot.forget()
+        return list(ReplicaSurvey(fleet.clusters, {}, ["shop"]).findings())
+
+    with ExitStack() as stack:
+        for cluster in fleet.clusters.values():
+            cluster.await_kinds(cluster.apply([crd]))
+            definitions = cluster.resource(crd["apiVersion"], crd["kind"])
+            stack.callback(definitions.delete, crd["metadata"]["name"])
+
+        before = findings_with(mutant.changed(good))
+        after = findings_with(good)
+
+    detection.assert_detected(mutant, {"FLT-DRF-002": before})
+    (missing,) = [finding for finding in before if finding.is_failed]
+    assert "username" in missing.remedy
+    assert detection.failures(after) == []
+    assert missing.subject in {finding.subject for finding in after if finding.is_passed}
 
 
 def test_every_check_has_a_mutant():

@@ -185,10 +185,11 @@ def _in_namespace(namespace, mutant):
 
 
 def _broken_objects():
+    of_shop = [m for m in MUTANTS.values() if (m.suite, m.base) == ("federation", "good")]
     parts = [
         *mutants_of("failover"),
         *(mutant for mutant in MUTANTS.values() if mutant.suite == "addresses"),
-        *(_in_namespace("shop", m) for m in MUTANTS.values() if m.suite == "federation"),
+        *(_in_namespace("shop", mutant) for mutant in of_shop),
         *(_in_namespace("dns", mutant) for mutant in mutants_of("records", "two-clusters")),
     ]
     mutant = combined("objects", parts)

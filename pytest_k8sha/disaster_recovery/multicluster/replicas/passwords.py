@@ -181,6 +181,9 @@ class PasswordComparison:
             f"copy the password from {_place(self.source, original)} to {place}, or to what generates that Secret; "
             f"then restart the pods in {self.replica.cluster} that read it"
         )
+        if code == "missing-login":
+            # The operator also reads the name of the user.
+            remedy += ". A new Secret also needs the type and the key username of the original"
         if self.doubt:
             # The password of an independent database must stay as it is.
             remedy = f"only if it gets its data from {self.source}: {remedy}"
