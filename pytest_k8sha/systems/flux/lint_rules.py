@@ -27,9 +27,8 @@ def release(obj: Object, scope: Scope) -> Iterator[Finding]:
     at = FieldPath(obj, ("spec",))
     if _depends_on_itself(obj, scope):
         message = "its dependencies lead back to it, so Flux never applies it"
-        yield NOT_PLACED.failed(
-            "dependency-cycle", at / "dependsOn", message, "remove one dependency of the cycle"
-        )
+        remedy = "remove one dependency of the cycle, but keep those that bring something needed, such as a CRD"
+        yield NOT_PLACED.failed("dependency-cycle", at / "dependsOn", message, remedy)
 
     if "kubeConfig" in spec and len({"secretRef", "configMapRef"} & spec["kubeConfig"].keys()) != 1:
         message = (
