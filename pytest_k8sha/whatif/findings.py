@@ -60,9 +60,11 @@ REMEDIES = {
     "with a namespaceSelector",
 }
 """The remedy for the code of each cause."""
+_AS_PREFERENCE = "with ScheduleAnyway (DoNotSchedule leaves a member Pending until it has moved)"
 _SEPARATE_MEMBERS = (
-    "if the members replicate their data, take a backup, require a spread over zones, and add or rebuild members in "
-    "other zones, one at a time. If they do not, use a regional storage class. Deleting a claim can delete its data"
+    f"if the members replicate their data, take a backup, spread them over zones {_AS_PREFERENCE}, and add or rebuild "
+    "members in other zones, one at a time. If they do not, use a regional storage class. Deleting a claim can delete "
+    "its data"
 )
 
 
@@ -280,8 +282,8 @@ def _move_members(effect: WorkloadEffect, scenario: Scenario) -> str:
     place = f"on {scenario.name}" if scenario.by_node_name else f"in {scenario.name}"
     return (
         f"{lost} of its {effect.before} volumes are {place}: move {members} to a {domain} that has fewer, or to a new "
-        f"one. First take a backup, and require a spread over {domain}s. Then replace the member as the application's "
-        "manual describes: delete its claim only if the other members have all its data"
+        f"one. First take a backup, and spread the pods over {domain}s {_AS_PREFERENCE}. Then replace the member as "
+        "the application's manual describes: delete its claim only if the other members have all its data"
     )
 
 

@@ -84,11 +84,14 @@ def in_settings(remedy: str, manager: ObjectManager) -> str:
 
 
 def move_one_pod(pods: Sequence[Object], manager: ObjectManager) -> str:
-    """Returns the remedy for ready replicas that share a node or zone. The scheduler spreads new pods by default."""
+    """Returns the remedy for ready replicas that share a node or zone. Without the cordon, the new pod returns to
+    the same node if the others are busier."""
     pod = min(pods, key=name_of)
+    cordon = command("kubectl cordon {}", pod["spec"]["nodeName"])
     delete = command("kubectl -n {} delete pod {}", pod["metadata"]["namespace"], name_of(pod))
     return (
-        f"move one pod with `{delete}`: the scheduler prefers another node and zone, if one has room for it. "
+        f"if another node has room, run `{cordon}` and `{delete}`. If the new pod starts in the same zone although "
+        "another has room, repeat that for it. Then uncordon the nodes. "
         f"Do not edit the Deployment, which {manager.name} manages"
     )
 

@@ -39,3 +39,18 @@ def test_only_a_single_member_is_told_to_set_up_replication(replicas):
 
     (finding,) = judge.findings
     assert (finding.remedy == findings.REMEDIES["volume-topology"]) is (replicas == 1)
+
+
+@pytest.mark.parametrize("after", [0, 1])
+def test_members_get_only_a_preference_while_their_volumes_are_uneven(after):
+    """The rollout of a required constraint would leave a member Pending beside its volume."""
+    cause = Cause("volume-topology", "its volumes are in zone a")
+    effect = WorkloadEffect(QUEUE, 3, after, after, stateful=True, cause=cause)
+    outcome = ScenarioOutcome(Scenario("lose", "zone a", ("node-0",)), effects={QUEUE: effect})
+    judge = Judge()
+
+    findings.report(judge, [outcome], [QUEUE], ())
+
+    (finding,) = judge.findings
+    assert "with ScheduleAnyway" in finding.remedy
+    assert "require" not in finding.remedy

@@ -79,7 +79,17 @@ def service_selector(service: Object, scope: Scope) -> Iterator[Finding]:
                 f"the label {key} of its selector changes with the version, "
                 "so an upgrade leaves it without endpoints until a new pod is ready"
             )
-            yield VERSION_LABEL.failed(f"version-in-service:{key}", at, message, _SERVICE_REMEDY)
+            remedy = _service_remedy(selector, service, scope)
+            yield VERSION_LABEL.failed(f"version-in-service:{key}", at, message, remedy)
+
+
+def _service_remedy(selector: Mapping[str, str], service: Object, scope: Scope) -> str:
+    """Removing the versions is enough only if the other labels select the same workloads."""
+    constant = {key: value for key, value in selector.items() if not _version_in(value)}
+    before = list(_with_pod_labels(selector, service, scope))
+    if constant and list(_with_pod_labels(constant, service, scope)) == before:
+        return _SERVICE_REMEDY
+    return "replace the label in the selector with one that only these pods have, and that no upgrade changes"
 
 
 def _selected_labels(workload: Object) -> Iterator[tuple[str, str, FieldPath]]:

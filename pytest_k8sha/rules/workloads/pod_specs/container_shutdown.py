@@ -198,6 +198,8 @@ def _check_container(workload: Workload, container: Object, grace: int, minor: i
         cause = "preStop lasts 0 s" if hook else "no preStop"
         observation = f"{cause}: it stops while load balancers still send requests to it"
         remedy = _pre_stop_remedy(field, grace, minor)
+        if hook:  # the API server rejects a hook with two handlers
+            remedy = f"remove the present preStop hook, and {remedy}"
         return Finding.failed(
             name, observation, rule=rule, remedy=remedy, field=field, code="missing-prestop"
         )

@@ -23,8 +23,8 @@ ADD_REPLICAS = (
 """For the remedy of a check, which must be right for any workload."""
 
 ADD_VOLUME = (
-    "mount a PersistentVolumeClaim at the data directory; export the data first, because that change "
-    "replaces the pod"
+    "export the data, because the next step replaces the pod. Then mount a PersistentVolumeClaim at the data "
+    "directory (in a Deployment, also replace the strategy with Recreate), and import the data"
 )
 REPLICATE = (
     "set up replication with automatic failover, for example with an operator; more replicas alone do not "

@@ -16,6 +16,7 @@ from pytest_k8sha.rules.workloads import inventory, managers
 from pytest_k8sha.rules.workloads.fixes import replicas, spreading
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable
 from pytest_k8sha.rules.workloads.pod_placement import shared_nodes
+from pytest_k8sha.rules.workloads.pod_placement.spread_remedies import spread_remedy
 from pytest_k8sha.rules.workloads.scheduler.topology import Topology
 
 if TYPE_CHECKING:
@@ -81,8 +82,7 @@ class DnsAdvice:
         if manager:
             remedy = managers.move_one_pod(self.pods, manager)
         else:
-            key = HOSTNAME if domain == "node" else ZONE
-            remedy = f"give {workload.ref} a required topology spread constraint on {key}"
+            remedy = self._add_constraint(workload, HOSTNAME if domain == "node" else ZONE)
             if self._may_patch(workload):
                 with ApiError.suppress(403):
                     fix = spreading.over(Planner(self._system), workload, domain)
@@ -94,6 +94,13 @@ class DnsAdvice:
         shared_node = self._shared_node(workload) if len(nodes) == 1 else None
         cause = shared_node or RootCause(managers.COLOCATED, title, remedy, workload.ref)
         return Advice(remedy=remedy, fix=fix, caused_by=cause)
+
+    def _add_constraint(self, workload: Workload, key: str) -> str:
+        """Names each field, because a constraint that also counts the old pods can put all new ones in one place."""
+        with ApiError.suppress(403):
+            steps = spread_remedy(Topology(self._system), workload, key, restart=True)
+            return f"for {workload.ref}, {steps}"
+        return f"give {workload.ref} a topology spread constraint on {key}, with matchLabelKeys: [pod-template-hash]"
 
     def _shared_node(self, workload: Workload) -> RootCause | None:
         """Returns the cause if its node also runs all replicas of other workloads."""

@@ -99,9 +99,7 @@ def judge_labels(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
             workload, access = (
                 _with_node_access(cluster, namespace) if "enforce" in levels else ("", "")
             )
-            remedy = decision(cluster, namespace, levels) or next_step(
-                cluster, namespace, levels, workload
-            )
+            remedy = decision(cluster, namespace, levels)
             if 0 < minor < _ENABLED_SINCE:
                 fixes = {}
                 remedy = _UPGRADE_FIRST
@@ -111,9 +109,10 @@ def judge_labels(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
 
             for mode, minimum in minimums.items():
                 fix = fixes.get(mode)
-                _judge_mode(
-                    judge, namespace, labels, mode, minimum, minor, fix, remedy, agent, title
-                )
+                step = remedy
+                if not step and mode == "enforce":
+                    step = next_step(cluster, namespace, levels, workload)
+                _judge_mode(judge, namespace, labels, mode, minimum, minor, fix, step, agent, title)
 
             if "enforce" not in levels and _is_strict(labels, "enforce", "baseline"):
                 _judge_running_pods(judge, cluster, namespace)

@@ -45,7 +45,8 @@ def _judge_key(
     subject = f"{namespace}: {key} of quota {quota.name}"
     ref = ObjectRef("ResourceQuota", quota.name, namespace)
     try:
-        requested = _requested(cluster, namespace, resource)
+        requests = _requests_of_pods(cluster, namespace, resource)
+        requested = sum(requests)
         if not (requested or _is_offered(cluster, resource)):
             return None
     except K8shaError as error:
@@ -63,8 +64,12 @@ def _judge_key(
 
     limit = quota.hard[key]
     remedy = f"rename the key {key} to {counted_key} in spec.hard"
-    if requested > limit:
-        remedy = f"first reduce the requests from {requested} to {limit}, or new pods are refused; then {remedy}"
+    needed = requested + max(requests, default=0)
+    if needed > limit:
+        remedy = (
+            f"first raise the limit to at least {needed}, or reduce the requests until one more pod fits, which a "
+            f"rolling update needs; then {remedy}"
+        )
 
     return Finding.failed(
         subject,
@@ -78,10 +83,10 @@ def _judge_key(
     )
 
 
-def _requested(cluster: Cluster, namespace: str, resource: str) -> int:
+def _requests_of_pods(cluster: Cluster, namespace: str, resource: str) -> list[int]:
     pods = cluster.snapshot.current("v1", "Pod", namespace)
     requests = [pod_resources.requests(pod["spec"]) for pod in pods if not is_terminated(pod)]
-    return int(sum(amounts.get(resource, 0) for amounts in requests))
+    return [int(amounts.get(resource, 0)) for amounts in requests]
 
 
 def _is_offered(cluster: Cluster, resource: str) -> bool:

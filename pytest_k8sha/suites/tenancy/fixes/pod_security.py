@@ -90,13 +90,16 @@ def next_step(cluster: Cluster, namespace: str, levels: Mapping[str, str], refus
     level = levels.get("enforce")
     if not level:
         return ""
+
+    # The level alone would leave a pinned version as it is.
+    labels = f"{PREFIX}enforce={level} and {PREFIX}enforce-version=latest"
     if refused:
         return (
             f"find out whether {refused} needs its privileges. If so, run nothing else in {namespace}, and accept "
-            f"this. Set {PREFIX}enforce={level} only when no pod there has any, because it refuses such pods"
+            f"this. Set {labels} only when no pod there has any, because it refuses such pods"
         )
     if _all_pods_meet(cluster, namespace, level):
-        return f"set the label {PREFIX}enforce={level}, which all current pods and templates meet"
+        return f"set the labels {labels}, which all current pods and templates meet"
     return ""
 
 

@@ -418,8 +418,9 @@ def _remedy(
     if only_reads and [ref.kind for ref in grant] == ["ClusterRoleBinding", "ServiceAccount"]:
         binding, account = grant
         return (
-            f"configure the pods of {account} to use only their own namespace, and then bind the account there with "
-            f"a RoleBinding instead of {binding}. Pods that need the whole cluster belong in a platform namespace"
+            f"configure the pods of {account} to use only their own namespace, and bind the account there with a "
+            f"RoleBinding. Then remove only this account from {binding}. Pods that need the whole cluster belong in "
+            "a platform namespace"
         )
 
     return (

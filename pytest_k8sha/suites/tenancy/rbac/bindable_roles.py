@@ -81,12 +81,22 @@ def _judge_role(
         subject,
         title=title,
         seen=f"may bind it to themselves, and can then {permission_findings.listing(gained)}: {reason}",
-        remedy=f"remove {bind.name} from the resourceNames of the rule that allows bind, or remove these "
-        f"permissions from {role}",
+        remedy=_remedy(bind, role, held),
         name=str(persona),
         code=f"bind-by-name-allowed:{namespace}:{kind}/{bind.name}",
         namespace=permission_findings.namespace_for(persona, reason),
         related=grant,
+    )
+
+
+def _remedy(bind: Pair, role: str, held: Sequence[Rule]) -> str:
+    """Never empties ``resourceNames``, because such a rule applies to every role."""
+    step = f"remove {bind.name} from the resourceNames of the rule that allows bind"
+    if any(set(rule.names) == {bind.name} and allows([rule], bind) for rule in held):
+        step = f"delete the whole rule that allows bind on {bind.name}"
+    return (
+        f"{step}, or remove these permissions from {role}. Never leave resourceNames empty, because that allows "
+        "binding every role"
     )
 
 

@@ -100,3 +100,21 @@ def test_a_service_is_reported_only_if_it_would_drop_running_pods(codes):
     assert codes(rolling, service(labels, name="web-2-4-1")) == []
     assert codes(recreated, service(labels)) == []
     assert codes(service(labels)) == []
+
+
+@pytest.mark.parametrize(
+    ("others", "step"),
+    [(APP, "remove"), ({}, "replace"), ({"tier": "front"}, "replace")],
+    ids=["its own label", "no other label", "a shared label"],
+)
+def test_a_version_is_only_removed_if_the_service_keeps_the_same_pods(tmp_path, others, step):
+    web = workload({VERSION: "2.4.1", "tier": "front"}, is_selected=False)
+    admin = workload({"app": "admin", "tier": "front"}, name="admin")
+    selecting = service({})
+    selecting["spec"]["selector"] = others | {VERSION: "2.4.1"}
+    (tmp_path / "all.yaml").write_text(yaml.safe_dump_all([web, admin, selecting]))
+
+    findings = linter.lint(files.read([tmp_path])).findings
+
+    (finding,) = [finding for finding in findings if finding.rule.id == "LNT-122"]
+    assert finding.remedy.startswith(step)

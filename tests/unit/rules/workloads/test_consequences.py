@@ -190,3 +190,13 @@ def test_a_remedy_names_only_fields_that_the_cluster_has(rule, field, since):
 
     assert field in remedy(since)
     assert field not in remedy(since - 1)
+
+
+@pytest.mark.parametrize("hook", [None, {"exec": {"command": ["sleep", "0"]}}])
+def test_a_hook_without_a_delay_is_removed_before_another_handler_is_set(hook):
+    container = {"name": "web", "image": "web:1", "lifecycle": {"preStop": hook}}
+    web = workload(pod={"containers": [container]})
+
+    (finding,) = bad(container_shutdown.shutdown(inventory(web, services=[service()])))
+
+    assert finding.remedy.startswith("remove") is bool(hook)

@@ -214,3 +214,13 @@ def test_recreate_is_right_for_the_only_pod_of_a_database(replicas, is_suggestio
     [finding] = bad(updates.rollout(cluster(database)))
 
     assert finding.suggestion == is_suggestion
+
+
+def test_the_remedy_that_adds_a_volume_keeps_the_data_and_allows_updates() -> None:
+    pod = running("mongo:7", volume={"emptyDir": {}}).pod
+    objects = inventory(workload(replicas=1, pod=pod), services=[service(ports=[{"port": 27017}])])
+
+    [finding] = bad(references.replicas(objects, 2))
+
+    steps = [finding.remedy.index(step) for step in ("export", "mount", "Recreate", "import")]
+    assert steps == sorted(steps)

@@ -12,7 +12,7 @@ import pytest
 
 from pytest_k8sha.clusters.kube.discovery import Kind
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated
-from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy import impersonation
 from pytest_k8sha.rules.tenancy.permissions.access import Pair, review_access
@@ -653,3 +653,17 @@ def test_the_remedy_warns_of_pods_that_run_as_the_account(runs_as):
     [finding] = [finding for finding in judge.findings if finding.is_failed]
 
     assert ("platform namespace" in finding.remedy) is (runs_as == "ci-deployer")
+
+
+def test_the_remedy_for_a_reader_keeps_the_other_subjects_of_its_cluster_role_binding():
+    pod = {"spec": {"serviceAccountName": "ci-deployer"}}
+    persona = Mock(account="ci-deployer", namespace="acme")
+    persona.cluster.snapshot.current.return_value = [pod]
+    grant = [
+        ObjectRef("ClusterRoleBinding", "readers"),
+        ObjectRef("ServiceAccount", "ci-deployer", "acme"),
+    ]
+
+    remedy = access_matrix._remedy(persona, "", grant, only_reads=True)
+
+    assert "only this account from ClusterRoleBinding readers" in remedy

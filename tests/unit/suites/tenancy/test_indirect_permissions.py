@@ -131,3 +131,18 @@ def test_binding_a_named_role_with_forbidden_permissions_fails(name):
 )
 def test_binding_a_named_role_passes_if_nothing_forbidden_is_gained(name, held):
     assert bind_failures(name, *held) == []
+
+
+@pytest.mark.parametrize(
+    ("names", "deletes_rule"), [(["relabel"], True), (["relabel", "secrets"], False)]
+)
+def test_the_remedy_never_empties_resource_names(names, deletes_rule):
+    """A rule without names would allow binding every role."""
+    bindings = [binding("Group shop", each, "shop") for each in ("binder", "share")]
+    cluster = world(role("binder", "bind", "clusterroles", RBAC, names), *bindings)
+    judge = Judge()
+
+    bindable_roles.forbid_gains(judge, [(cluster.tenants[-1].developer, ["shop"])])
+
+    (finding,) = [finding for finding in judge.findings if finding.is_failed]
+    assert finding.remedy.startswith("delete") is deletes_rule

@@ -70,3 +70,22 @@ def test_labels_are_not_patched_on_a_release_that_ignores_them(version, has_patc
     (finding,) = (f for f in judged(cluster).findings if f.verdict is Verdict.FAILED)
 
     assert bool(finding.fix) is has_patch
+
+
+@pytest.mark.parametrize("is_privileged", [False, True])
+@pytest.mark.parametrize(
+    "labels",
+    [{}, {"enforce": "baseline", "enforce-version": "v1.25"}],
+    ids=["no labels", "old version"],
+)
+def test_each_remedy_sets_the_label_of_its_finding(labels, is_privileged):
+    cluster = labeled_cluster(is_privileged=is_privileged, phase="Running")
+    metadata = cluster.snapshot.namespace("bank")["metadata"]
+    metadata["labels"] = {PREFIX + key: value for key, value in labels.items()}
+
+    failures = [finding for finding in judged(cluster).findings if finding.is_failed]
+
+    assert len(failures) == 3
+    for finding in failures:
+        label = finding.subject.removeprefix("bank: ")
+        assert f"{label}=" in finding.remedy

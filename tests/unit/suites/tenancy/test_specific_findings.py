@@ -9,6 +9,7 @@ import pytest
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy.permissions.access_types import Pair
+from pytest_k8sha.suites.tenancy.fair_share.quota_keys import ignored_keys
 from pytest_k8sha.suites.tenancy.fair_share.quota_usage import judge_usage
 from pytest_k8sha.suites.tenancy.fixes.pod_security import meets, node_access
 from pytest_k8sha.suites.tenancy.rbac import permission_titles
@@ -73,3 +74,20 @@ def test_a_quota_limits_an_extended_resource_only_with_the_prefix(hard, requeste
     judge_usage(judge, uncached(cluster), [SimpleNamespace(name="shop", namespaces=["shop"])])
 
     assert judge.conclude()[0] is verdict
+
+
+@pytest.mark.parametrize(("limit", "must_raise"), [(2, True), (3, True), (4, True), (5, False)])
+def test_a_quota_that_starts_to_count_leaves_room_for_a_rolling_update(limit, must_raise):
+    """The pods request 1 and 2, so an extra pod of the larger kind needs a limit of 5."""
+    containers = [{"resources": {"requests": {GPU: amount}}} for amount in ("1", "2")]
+    objects = {
+        "ResourceQuota": [make("v1/ResourceQuota", spec={"hard": {GPU: str(limit)}})],
+        "Pod": [make("v1/Pod", spec={"containers": [container]}) for container in containers],
+    }
+    cluster = SimpleNamespace(
+        resource=lambda _, kind: SimpleNamespace(list=lambda *_: objects[kind])
+    )
+
+    (finding,) = ignored_keys(uncached(cluster), "shop").values()
+
+    assert ("at least 5" in finding.remedy) is must_raise

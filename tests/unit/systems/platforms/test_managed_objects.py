@@ -14,6 +14,7 @@ from pytest_k8sha.rules.workloads import inventory
 from pytest_k8sha.rules.workloads.managers import manager_of
 from pytest_k8sha.rules.workloads.model import Workload
 from pytest_k8sha.suites.availability.networking.dns_advice import DnsAdvice
+from tests.unit import workload_sample as sample
 from tests.unit.rules.workloads.test_health import make
 from tests.unit.systems.platforms.sample import (
     EKS,
@@ -137,7 +138,8 @@ def test_managed_replicas_on_one_node_are_moved_and_not_edited():
 
     finding = adapted("AVL-WIF-002", deployment(**RECONCILED), *pods, code="replicas-colocated")
 
-    assert "`kubectl -n kube-system delete pod dns-a`" in finding.remedy
+    steps = ["`kubectl cordon a`", "`kubectl -n kube-system delete pod dns-a`", "uncordon"]
+    assert sorted(steps, key=finding.remedy.index) == steps
     assert "edit it" not in finding.remedy
 
 
@@ -198,3 +200,18 @@ def test_an_autoscaled_dns_is_scaled_through_the_config_map_of_its_autoscaler(dn
     advice = dns_advice(deployment(**RECONCILED), autoscaler, pods=["dns-a"], version=GKE)
 
     assert "ConfigMap dns-size" in advice.add_replica()["remedy"]
+
+
+def test_the_constraint_for_an_unmanaged_dns_counts_only_the_new_pods(monkeypatch):
+    dns = sample.workload("dns", replicas=2)
+    pods = sample.pods(dns, "node-0", "node-0")
+    service = sample.service(app="dns")
+    system = sample.inventory(dns, pods=pods, services=[service])
+    monkeypatch.setattr(inventory, "read", lambda *_: system)
+    monkeypatch.setattr(DnsAdvice, "_shared_node", lambda *_: None)
+    monkeypatch.setattr(DnsAdvice, "_may_patch", lambda *_: False)
+
+    advice = DnsAdvice(cluster_of(), service, pods).spread("zone")
+
+    assert "matchLabelKeys: [pod-template-hash]" in advice["remedy"]
+    assert "labelSelector: app=dns" in advice["remedy"]
