@@ -338,7 +338,7 @@ class _Schedule:
         names = listed(sorted(missing.namespaces))
         counts = f"saved {missing.saved} of {missing.existing} volumes in its last Backup"
         reason = f"{counts}, and only {names} has as many as are missing; its namespaces {REDACTED}"
-        remedy = f"{self.name} {counts}: add {names} to its {NAMESPACES}, if it is not there"
+        remedy = f"add {names} to {NAMESPACES} of {self.name}, if it is not there: it {counts}"
         return Method(State.NOT_SELECTED, reason, remedy)
 
     @cached_property
