@@ -17,13 +17,20 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.tenancy.resource_usage.resource_limits import Quota, quotas
 
 if TYPE_CHECKING:
+    from fractions import Fraction
+
     from pytest_k8sha.clusters.cluster import Cluster
 
 CODE = "quota-counts-nothing"
 
 
-def ignored_keys(cluster: Cluster, namespace: str) -> dict[tuple[str, str, str], Finding]:
-    """Returns a finding for each such key in a namespace, by the namespace, the name of the quota, and the key."""
+def ignored_keys(
+    cluster: Cluster, namespace: str, full: Fraction
+) -> dict[tuple[str, str, str], Finding]:
+    """Returns a finding for each such key in a namespace, by the namespace, the name of the quota, and the key.
+
+    ``full`` is the share from which a quota counts as nearly full.
+    """
     all_quotas = quotas(cluster, namespace)
     findings = {}
     for quota in all_quotas:
@@ -31,14 +38,19 @@ def ignored_keys(cluster: Cluster, namespace: str) -> dict[tuple[str, str, str],
             if "/" not in key or key.startswith(("requests.", "count/")):
                 continue
 
-            finding = _judge_key(cluster, namespace, quota, key, all_quotas)
+            finding = _judge_key(cluster, namespace, quota, key, all_quotas, full)
             if finding:
                 findings[namespace, quota.name, key] = finding
     return findings
 
 
 def _judge_key(
-    cluster: Cluster, namespace: str, quota: Quota, key: str, all_quotas: list[Quota]
+    cluster: Cluster,
+    namespace: str,
+    quota: Quota,
+    key: str,
+    all_quotas: list[Quota],
+    full: Fraction,
 ) -> Finding | None:
     """Returns None unless a pod or a node shows that the key names an extended resource."""
     resource = key.removeprefix("limits.")
@@ -64,11 +76,12 @@ def _judge_key(
 
     limit = quota.hard[key]
     remedy = f"rename the key {key} to {counted_key} in spec.hard"
-    needed = requested + max(requests, default=0)
-    if needed > limit:
+    # One more pod must fit, and the quota must not be nearly full at once.
+    needed = max(requested + max(requests, default=0), requested // full + 1)
+    if requested and needed > limit:
         remedy = (
-            f"first raise the limit to at least {needed}, or reduce the requests until one more pod fits, which a "
-            f"rolling update needs; then {remedy}"
+            f"first raise the limit to at least {needed}, or reduce the requests well below the limit, because a "
+            f"rolling update needs room; then {remedy}"
         )
 
     return Finding.failed(

@@ -68,7 +68,7 @@ def judge_usage(
     ignored = {}
     for tenant in tenants:
         for namespace in tenant.namespaces:
-            ignored.update(quota_keys.ignored_keys(cluster, namespace))
+            ignored.update(quota_keys.ignored_keys(cluster, namespace, limits.full))
     judge.add(ignored.values())
 
     if not (usages or ignored):

@@ -9,6 +9,7 @@ import pytest
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy.permissions.access_types import Pair
+from pytest_k8sha.rules.tenancy.resource_usage.usage import Thresholds
 from pytest_k8sha.suites.tenancy.fair_share.quota_keys import ignored_keys
 from pytest_k8sha.suites.tenancy.fair_share.quota_usage import judge_usage
 from pytest_k8sha.suites.tenancy.fixes.pod_security import meets, node_access
@@ -76,10 +77,8 @@ def test_a_quota_limits_an_extended_resource_only_with_the_prefix(hard, requeste
     assert judge.conclude()[0] is verdict
 
 
-@pytest.mark.parametrize(("limit", "must_raise"), [(2, True), (3, True), (4, True), (5, False)])
-def test_a_quota_that_starts_to_count_leaves_room_for_a_rolling_update(limit, must_raise):
-    """The pods request 1 and 2, so an extra pod of the larger kind needs a limit of 5."""
-    containers = [{"resources": {"requests": {GPU: amount}}} for amount in ("1", "2")]
+def remedy_for_ignored_key(limit, amounts):
+    containers = [{"resources": {"requests": {GPU: str(amount)}}} for amount in amounts]
     objects = {
         "ResourceQuota": [make("v1/ResourceQuota", spec={"hard": {GPU: str(limit)}})],
         "Pod": [make("v1/Pod", spec={"containers": [container]}) for container in containers],
@@ -88,6 +87,16 @@ def test_a_quota_that_starts_to_count_leaves_room_for_a_rolling_update(limit, mu
         resource=lambda _, kind: SimpleNamespace(list=lambda *_: objects[kind])
     )
 
-    (finding,) = ignored_keys(uncached(cluster), "shop").values()
+    (finding,) = ignored_keys(uncached(cluster), "shop", Thresholds().full).values()
+    return finding.remedy
 
-    assert ("at least 5" in finding.remedy) is must_raise
+
+@pytest.mark.parametrize(("limit", "must_raise"), [(2, True), (3, True), (4, True), (5, False)])
+def test_a_quota_that_starts_to_count_leaves_room_for_a_rolling_update(limit, must_raise):
+    """The pods request 1 and 2, so an extra pod of the larger kind needs a limit of 5."""
+    assert ("at least 5" in remedy_for_ignored_key(limit, [1, 2])) is must_raise
+
+
+@pytest.mark.parametrize(("pods", "needed"), [(8, 9), (9, 11), (10, 12), (90, 101)])
+def test_a_quota_that_starts_to_count_is_not_nearly_full(pods, needed):
+    assert f"at least {needed}," in remedy_for_ignored_key(needed - 1, [1] * pods)
