@@ -81,7 +81,7 @@ def _judge_role(
         subject,
         title=title,
         seen=f"may bind it to themselves, and can then {permission_findings.listing(gained)}: {reason}",
-        remedy=_remedy(bind, role, held),
+        remedy=_remedy(bind, held),
         name=str(persona),
         code=f"bind-by-name-allowed:{namespace}:{kind}/{bind.name}",
         namespace=permission_findings.namespace_for(persona, reason),
@@ -89,15 +89,13 @@ def _judge_role(
     )
 
 
-def _remedy(bind: Pair, role: str, held: Sequence[Rule]) -> str:
-    """Never empties ``resourceNames``, because such a rule applies to every role."""
+def _remedy(bind: Pair, held: Sequence[Rule]) -> str:
+    """Never empties ``resourceNames``, because such a rule applies to every role. Leaves the bindable role as it
+    is, because others may need it, as they do ``cluster-admin``."""
     step = f"remove {bind.name} from the resourceNames of the rule that allows bind"
     if any(set(rule.names) == {bind.name} and allows([rule], bind) for rule in held):
         step = f"delete the whole rule that allows bind on {bind.name}"
-    return (
-        f"{step}, or remove these permissions from {role}. Never leave resourceNames empty, because that allows "
-        "binding every role"
-    )
+    return f"{step}. Never leave resourceNames empty, because that allows binding every role"
 
 
 def _rules_of_role(cluster: Cluster, kind: str, name: str, namespace: str) -> list[Rule]:

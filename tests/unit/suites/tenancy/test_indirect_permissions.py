@@ -146,3 +146,4 @@ def test_the_remedy_never_empties_resource_names(names, deletes_rule):
 
     (finding,) = [finding for finding in judge.findings if finding.is_failed]
     assert finding.remedy.startswith("delete") is deletes_rule
+    assert "ClusterRole relabel" not in finding.remedy, "others may depend on that role"
