@@ -99,7 +99,10 @@ def judge_labels(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
             workload, access = (
                 _with_node_access(cluster, namespace) if "enforce" in levels else ("", "")
             )
-            remedy = decision(cluster, namespace, levels)
+            # All findings share the remedy, so that their problem shows it.
+            remedy = decision(cluster, namespace, levels) or next_step(
+                cluster, namespace, levels, workload
+            )
             if 0 < minor < _ENABLED_SINCE:
                 fixes = {}
                 remedy = _UPGRADE_FIRST
@@ -109,10 +112,9 @@ def judge_labels(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
 
             for mode, minimum in minimums.items():
                 fix = fixes.get(mode)
-                step = remedy
-                if not step and mode == "enforce":
-                    step = next_step(cluster, namespace, levels, workload)
-                _judge_mode(judge, namespace, labels, mode, minimum, minor, fix, step, agent, title)
+                _judge_mode(
+                    judge, namespace, labels, mode, minimum, minor, fix, remedy, agent, title
+                )
 
             if "enforce" not in levels and _is_strict(labels, "enforce", "baseline"):
                 _judge_running_pods(judge, cluster, namespace)

@@ -63,13 +63,12 @@ def decision(cluster: Cluster, namespace: str, levels: Mapping[str, str]) -> str
         return ""
 
     level = levels["enforce"]
-    reporting = [f"{PREFIX}{mode}={levels[mode]}" for mode in levels if mode != "enforce"]
-    reporting += [f"{PREFIX}{mode}-version=latest" for mode in levels if mode != "enforce"]
+    reporting = {mode: levels[mode] for mode in levels if mode != "enforce"}
     enforcing = [f"{PREFIX}enforce={level}", f"{PREFIX}enforce-version=latest"]
 
     first = ""
     if reporting:
-        report = commands.command("kubectl label --overwrite namespace {} {}", namespace, reporting)
+        report = _label_command(namespace, reporting)
         first = f"First set warn and audit, which refuse nothing: `{report}`. "
 
     dry_run = commands.command(
@@ -83,24 +82,36 @@ def decision(cluster: Cluster, namespace: str, levels: Mapping[str, str]) -> str
 
 
 def next_step(cluster: Cluster, namespace: str, levels: Mapping[str, str], refused: str) -> str:
-    """Returns the remedy for a namespace that lacks ``enforce``, if its pods show whether that can be set now.
+    """Returns one remedy for all modes in ``levels``, if the pods of the namespace show whether they can be set now.
 
-    ``refused`` names a workload that does not meet the level, if one is known.
+    ``refused`` names a workload that does not meet the level of ``enforce``, if one is known.
     """
-    level = levels.get("enforce")
-    if not level:
+    if not levels:
         return ""
 
-    # The level alone would leave a pinned version as it is.
-    labels = f"{PREFIX}enforce={level} and {PREFIX}enforce-version=latest"
+    set_all = _label_command(namespace, levels)
+    level = levels.get("enforce")
+    if not level:
+        return f"run `{set_all}`, which refuses no pod"
+
     if refused:
+        reporting = {mode: levels[mode] for mode in levels if mode != "enforce"}
+        first = f"run `{_label_command(namespace, reporting)}`, and " if reporting else ""
+        enforce = _label_command(namespace, {"enforce": level})
         return (
-            f"find out whether {refused} needs its privileges. If so, run nothing else in {namespace}, and accept "
-            f"this. Set {labels} only when no pod there has any, because it refuses such pods"
+            f"{first}find out whether {refused} needs its privileges. If so, run nothing else in {namespace}, and "
+            f"accept this. Run `{enforce}` only when no pod there has any, because it refuses such pods"
         )
     if _all_pods_meet(cluster, namespace, level):
-        return f"set the labels {labels}, which all current pods and templates meet"
+        return f"run `{set_all}`; all current pods and templates meet {level}"
     return ""
+
+
+def _label_command(namespace: str, levels: Mapping[str, str]) -> str:
+    """Also sets the versions, because a level alone would leave a pinned version as it is."""
+    labels = [f"{PREFIX}{mode}={level}" for mode, level in levels.items()]
+    labels += [f"{PREFIX}{mode}-version=latest" for mode in levels]
+    return commands.command("kubectl label --overwrite namespace {} {}", namespace, labels)
 
 
 def set_labels(cluster: Cluster, namespace: Object, levels: Mapping[str, str]) -> dict[str, Fix]:

@@ -12,7 +12,7 @@ from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.tenancy.admission.podsecurity import PREFIX
 from pytest_k8sha.suites.tenancy.admission.podsecurity_labels import judge_labels
 from tests.unit.disaster_recovery.backup.test_recovery_points import cluster_of
-from tests.unit.rules.workloads.test_health import make
+from tests.unit.rules.workloads.test_health import make, problems_of
 
 
 def labeled_cluster(*, is_privileged, phase):
@@ -89,3 +89,6 @@ def test_each_remedy_sets_the_label_of_its_finding(labels, is_privileged):
     for finding in failures:
         label = finding.subject.removeprefix("bank: ")
         assert f"{label}=" in finding.remedy
+
+    (problem,) = problems_of(failures)
+    assert problem.remedy == failures[0].remedy
