@@ -48,7 +48,10 @@ def with_failed_install_plans(state: ClusterState, findings: list[Finding]) -> I
 
         scope = options(namespace=finding.object.namespace)
         describe = command("kubectl describe installplans.operators.coreos.com {}", scope)
-        remedy = f"correct the error in the conditions of the failed InstallPlan, which `{describe}` shows"
+        remedy = (
+            f"correct the error in the conditions of the failed InstallPlan, which `{describe}` shows. Then delete "
+            "that InstallPlan: OLM never retries it, but creates a new one"
+        )
         yield replace(finding, remedy=remedy)
 
 

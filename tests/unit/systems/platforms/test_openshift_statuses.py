@@ -64,6 +64,7 @@ def test_the_remedy_for_a_failed_installation_leads_to_the_install_plan(problems
 
     (finding,) = problem.findings
     assert "kubectl describe installplans.operators.coreos.com --namespace=shop" in finding.remedy
+    assert "delete that InstallPlan" in finding.remedy, "the phase Failed is final"
 
 
 def test_two_failed_operators_are_two_problems(problems):
