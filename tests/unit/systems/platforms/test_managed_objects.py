@@ -7,6 +7,7 @@ import pytest
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.plugin.fixture_support import inline_checks
 from pytest_k8sha.plugin.recording.managed_objects import ManagedObjects
@@ -202,16 +203,22 @@ def test_an_autoscaled_dns_is_scaled_through_the_config_map_of_its_autoscaler(dn
     assert "ConfigMap dns-size" in advice.add_replica()["remedy"]
 
 
-def test_the_constraint_for_an_unmanaged_dns_counts_only_the_new_pods(monkeypatch):
+@pytest.mark.parametrize(
+    ("domain", "zones", "key"), [("zone", 3, ZONE), ("node", 3, ZONE), ("node", 1, HOSTNAME)]
+)
+def test_the_constraint_for_an_unmanaged_dns_spreads_the_new_pods_as_far_as_possible(
+    monkeypatch, domain, zones, key
+):
     dns = sample.workload("dns", replicas=2)
     pods = sample.pods(dns, "node-0", "node-0")
     service = sample.service(app="dns")
-    system = sample.inventory(dns, pods=pods, services=[service])
+    system = sample.inventory(dns, pods=pods, services=[service], nodes=sample.nodes(3, zones))
     monkeypatch.setattr(inventory, "read", lambda *_: system)
     monkeypatch.setattr(DnsAdvice, "_shared_node", lambda *_: None)
     monkeypatch.setattr(DnsAdvice, "_may_patch", lambda *_: False)
 
-    advice = DnsAdvice(cluster_of(), service, pods).spread("zone")
+    advice = DnsAdvice(cluster_of(), service, pods).spread(domain)
 
+    assert f"topologyKey: {key}," in advice["remedy"]
     assert "matchLabelKeys: [pod-template-hash]" in advice["remedy"]
     assert "labelSelector: app=dns" in advice["remedy"]
