@@ -24,14 +24,17 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 
-def shared_node(name: str) -> RootCause:
+def shared_node(name: str, *, has_zones: bool) -> RootCause:
     """Returns the cause for workloads whose replicas all run on this node, although they could use others."""
     cordon = command("kubectl cordon {}", name)
+    other_zone = ""
+    if has_zones:
+        other_zone = "If that starts in the same zone although another has room, cordon its node and delete it too. "
     return RootCause(
         "replicas-share-node",
         f"Node {name} runs all replicas of several workloads, which stop when it fails",
         f"add a node unless another one has room. Then run `{cordon}`, delete one pod of one workload at a time, "
-        "wait until its replacement is ready, and finally uncordon the node",
+        f"and wait until its replacement is ready. {other_zone}Finally uncordon each node",
         ObjectRef("Node", name),
     )
 

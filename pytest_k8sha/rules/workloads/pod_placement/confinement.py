@@ -113,10 +113,12 @@ def _by_volumes(topology: Topology, workload: Workload, key: str) -> Confinement
 
     domain = PLACES[key]
     reason = f"all its volumes are in one {domain}: {ties[0]}"
-    remedy = (
-        f"first give a replica a new volume in another {domain}, and fill it by replication or from a backup: "
-        f"{ties[0]}, so a spread constraint alone leaves pods Pending"
-    )
+    step = f"give a replica a new volume in another {domain}, and fill it by replication or from a backup"
+    if len(ties) > 2:  # after one move, maxSkew: 1 would still refuse a pod
+        step += (
+            f". Repeat that, one replica at a time, until they are spread evenly over all {domain}s"
+        )
+    remedy = f"first {step}: {ties[0]}, so a spread constraint alone leaves pods Pending"
     return Confinement("volume-affinity", reason, remedy, f"{POD}.volumes")
 
 

@@ -31,7 +31,8 @@ def causes(topology: Topology) -> dict[str, RootCause]:
     by_workload: dict[str, RootCause] = {}
     for node, workloads in grouped(colocated).items():
         if len(workloads) > 1:
-            by_workload |= dict.fromkeys(workloads, root_causes.shared_node(node))
+            cause = root_causes.shared_node(node, has_zones=topology.zoned)
+            by_workload |= dict.fromkeys(workloads, cause)
     return by_workload
 
 

@@ -155,10 +155,21 @@ def spread_remedy(
             step += ", minDomains: 2 (the autoscaler adds a node only for a pod that is Pending)"
         steps.append(step)
 
-    # A restart does not move a pod away from its volume.
     if restart and not (cause and cause.code == "volume-affinity"):
-        steps.append("restart the pods one at a time, so that the scheduler spreads them")
+        steps.append(_moving_step(topology, workload, key))
     return "; then ".join(steps)
+
+
+def _moving_step(topology: Topology, workload: Workload, key: str) -> str:
+    """Returns the step that moves the running pods. A restart does not move a pod away from its volume."""
+    ties = topology.ties(workload, key)
+    if not ties or len(ties) < len(topology.inventory.pods_of(workload)):
+        return "restart the pods one at a time, so that the scheduler spreads them"
+
+    return (
+        f"take a backup, and give one replica at a time a new volume in a {PLACES[key]} that has fewer, until they "
+        "are spread evenly. Delete a claim only if the other replicas have all its data"
+    )
 
 
 def _volume_zone(topology: Topology, workload: Workload) -> _VolumeZone | None:

@@ -325,6 +325,36 @@ def test_all_volumes_in_one_zone() -> None:
         assert remedy.index("disk-0") < remedy.index("topologyKey")
 
 
+@pytest.mark.parametrize(("places", "repeats"), [([0, 3], False), ([0, 3, 0], True)])
+def test_enough_volumes_move_before_a_spread_is_required(places: list[int], repeats: bool) -> None:
+    """With two volumes in one zone and none in the third, the constraint would leave a pod Pending."""
+    remedy = bad(spread.placement(database(places, pod={})))[-1].remedy
+
+    before_constraint, _ = remedy.split("whenUnsatisfiable: DoNotSchedule")
+    assert ("evenly over all zones" in before_constraint) is repeats
+
+
+def test_a_restart_is_not_advised_to_move_pods_away_from_their_volumes() -> None:
+    subject = database([0, 3, 1], pod={})
+    subject.budgets = [budget(app=subject.workloads[0].name, minAvailable=2)]
+
+    [failure] = bad(spread.losses(subject))
+
+    assert "restart" not in failure.remedy
+    assert failure.remedy.index("backup") < failure.remedy.index("new volume")
+
+
+@pytest.mark.parametrize("zones", [1, 3])
+def test_pods_that_leave_a_shared_node_also_leave_its_zone(zones: int) -> None:
+    both = [workload(name, replicas=2) for name in ("web", "api")]
+    running = [pod for each in both for pod in pods(each, "node-0", "node-0")]
+    subject = inventory(*both, nodes=nodes(6, zones), pods=running)
+
+    [remedy] = {each.caused_by.remedy for each in spread.placement(subject) if each.caused_by}
+
+    assert ("same zone" in remedy) is (zones > 1)
+
+
 @pytest.mark.parametrize(
     ("nodes_in_zone", "needs_node", "mode"),
     [(1, True, "ScheduleAnyway"), (2, False, "ScheduleAnyway"), (3, False, "DoNotSchedule")],
