@@ -80,7 +80,7 @@ class ControlPlane:
         for component, (nodes, _) in self._members.items():
             needed = 3 if component == "etcd" else 2
             if 0 < len(nodes) < needed:
-                return f"add control plane nodes until three run {component}"
+                return f"add control plane nodes until three run {component}, in different zones if there are any"
         return (
             "spread the control plane nodes evenly over three zones: back up etcd, and add each new node before "
             "you remove an old one"

@@ -149,3 +149,10 @@ def test_a_blocking_budget_keeps_its_object_and_its_workloads() -> None:
         "spec.minAvailable",
     )
     assert (type(finding.subject), finding.namespace) == (str, "shop")
+
+
+def test_new_control_plane_nodes_go_to_different_zones():
+    """Otherwise the majority of three members is still lost with one zone."""
+    [server] = nodes("a", "control-plane", "etcd")
+
+    assert "different zones" in ControlPlane({"a": server}, []).remedy()
