@@ -17,6 +17,7 @@ from pytest_k8sha.disaster_recovery.backup.coverage.obstacles import missing_sec
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
     OUTSIDE,
     RECENT,
+    THEN_BACK_UP,
     BackupTool,
     Coverage,
     State,
@@ -140,7 +141,7 @@ def _misnamed(claim: Claim, schedules: Sequence[_Schedule]) -> Coverage | None:
         for name in schedule.missing:
             if _resembles(name, namespace):
                 reason = f"{schedule.name} {describe_missing([name])}, instead of {namespace}"
-                remedy = f"replace {name} with {namespace} in {NAMESPACES} of {schedule.name}"
+                remedy = f"replace {name} with {namespace} in {NAMESPACES} of {schedule.name}; {THEN_BACK_UP}"
                 return Coverage(
                     claim,
                     State.MISNAMED,

@@ -167,7 +167,7 @@ def _hook_mistakes(hook: Object, pods: list[Pod], at: FieldPath) -> Iterator[Fin
     name = value_at(hook, "exec.container")
     if name and known and name not in known:
         message = f"the pods that the hook selects have no container {name}"
-        remedy = f"write one of {', '.join(known)}"
+        remedy = f"name a container of those pods: {', '.join(known)}"
         yield INCOMPLETE_BACKUP.failed("unknown-container", at / "container", message, remedy)
 
 

@@ -14,6 +14,7 @@ from pytest_k8sha.disaster_recovery.backup.coverage.objects import (
     ClusterObjects,
     is_redacted,
 )
+from pytest_k8sha.disaster_recovery.backup.coverage.tools import THEN_BACK_UP
 from pytest_k8sha.extension import Cause, Finding, NotEvaluated, check, labels_of, name_of
 from pytest_k8sha.suites.restore.controls import BACKUP
 from pytest_k8sha.systems.velero.installation import GROUP, Installation
@@ -178,7 +179,7 @@ def _stale_selector(schedule: Object) -> RootCause:
     return RootCause(
         SELECTS_NOTHING,
         f"{ref} backs up no data: it selects {labels}, which matches no pod or claim",
-        f"set spec.template.{field} of {ref} to labels that the pods and claims have now",
+        f"set spec.template.{field} of {ref} to labels that the pods and claims have now; {THEN_BACK_UP}",
         ref,
     )
 

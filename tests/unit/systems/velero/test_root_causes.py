@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pytest_k8sha.core import clock
+from pytest_k8sha.disaster_recovery.backup.coverage.tools import THEN_BACK_UP
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.systems.velero.scope import check_scope
 from tests.unit.disaster_recovery.backup.test_recovery_points import (
@@ -65,6 +66,14 @@ def test_a_renamed_namespace_is_one_cause_for_all_its_workloads():
 
     assert findings["db"].caused_by == findings["minio"].caused_by
     assert findings["db"].caused_by.object.name == "nightly"
+
+
+def test_a_corrected_schedule_needs_a_new_backup():
+    """The earlier backups lack the data."""
+    for schedule in (velero(app="old-name"), velero("shop-old")):
+        _, findings = result_of(*DB, *schedule)
+
+        assert findings["db"].caused_by.remedy.endswith(THEN_BACK_UP)
 
 
 def test_the_title_names_the_tool_and_its_store_inside_the_cluster():
