@@ -38,6 +38,7 @@ from pytest_k8sha.rules.workloads.pod_placement.spread_remedies import (
     counts_other_pods,
     spread_remedy,
     terms_over,
+    widest_key,
 )
 from pytest_k8sha.rules.workloads.remedies import for_any_kind, workload_of
 from pytest_k8sha.rules.workloads.scaling import shared_claims
@@ -476,6 +477,8 @@ def _placement_remedy(
         steps.append(step)
 
     is_uneven = max(counts.values(), default=0) > even_share
+    if key == HOSTNAME and is_uneven and len(counts) == need == 1:
+        key = widest_key(topology, workload)
     steps.append(spread_remedy(topology, workload, key, restart=is_uneven))
     return "; then ".join(step for step in steps if step)
 

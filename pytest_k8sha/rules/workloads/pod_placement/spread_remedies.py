@@ -112,6 +112,16 @@ def _other_workload(inventory: Inventory, workload: Workload, term: Term) -> Wor
     return None
 
 
+def widest_key(topology: Topology, workload: Workload) -> str:
+    """Returns the key over which to spread pods that all run on one node.
+
+    They share its zone too, and a constraint over nodes alone turns off the scheduler's default spread over zones.
+    """
+    if topology.zoned and not any(confinement(topology, workload, key) for key in (HOSTNAME, ZONE)):
+        return ZONE
+    return HOSTNAME
+
+
 def spread_remedy(
     topology: Topology, workload: Workload, key: str, *, restart: bool = False
 ) -> str:

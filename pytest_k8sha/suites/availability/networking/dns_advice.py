@@ -16,8 +16,7 @@ from pytest_k8sha.rules.workloads import inventory, managers
 from pytest_k8sha.rules.workloads.fixes import replicas, spreading
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable
 from pytest_k8sha.rules.workloads.pod_placement import shared_nodes
-from pytest_k8sha.rules.workloads.pod_placement.confinement import confinement
-from pytest_k8sha.rules.workloads.pod_placement.spread_remedies import spread_remedy
+from pytest_k8sha.rules.workloads.pod_placement.spread_remedies import spread_remedy, widest_key
 from pytest_k8sha.rules.workloads.scheduler.topology import Topology
 
 if TYPE_CHECKING:
@@ -100,9 +99,8 @@ class DnsAdvice:
         """Names each field, because a constraint that also counts the old pods can put all new ones in one place."""
         with ApiError.suppress(403):
             topology = Topology(self._system)
-            # Pods on one node share its zone too. A constraint over nodes alone would leave them there.
-            if topology.zoned and not confinement(topology, workload, ZONE):
-                key = ZONE
+            if key == HOSTNAME:
+                key = widest_key(topology, workload)
             steps = spread_remedy(topology, workload, key, restart=True)
             return f"for {workload.ref}, {steps}"
         return f"give {workload.ref} a topology spread constraint on {key}, with matchLabelKeys: [pod-template-hash]"

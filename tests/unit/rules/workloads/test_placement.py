@@ -344,6 +344,16 @@ def test_a_restart_is_not_advised_to_move_pods_away_from_their_volumes() -> None
     assert failure.remedy.index("backup") < failure.remedy.index("new volume")
 
 
+@pytest.mark.parametrize(("zones", "key"), [(1, HOSTNAME), (3, ZONE)])
+def test_one_constraint_moves_replicas_off_their_node_and_zone(zones: int, key: str) -> None:
+    web = workload(replicas=2)
+    subject = inventory(web, nodes=nodes(6, zones), pods=pods(web, "node-0", "node-0"))
+
+    [remedy] = {failure.remedy for failure in bad(spread.placement(subject))}
+
+    assert f"topologyKey: {key}," in remedy
+
+
 @pytest.mark.parametrize("zones", [1, 3])
 def test_pods_that_leave_a_shared_node_also_leave_its_zone(zones: int) -> None:
     both = [workload(name, replicas=2) for name in ("web", "api")]
