@@ -221,11 +221,12 @@ def check_coverage(
     of other dump programs are not compared.
 
     After you change a store or a script, create a backup. Until then, the claim is skipped if the last
-    successful Job had other commands or address variables, or if the last Backup of CloudNativePG
-    names another endpoint. In other cases, the earlier success counts for the new settings: if that
-    Job or Backup is deleted or redacted, if you remove a variable, or if you change a volume, a
-    ConfigMap, a Secret, the address in an ObjectStore, or the store of another tool, such as a
-    BackupStorageLocation of Velero. The same applies if you change the `sourcePVC` of VolSync.
+    successful Job had other commands or address variables, if the last Backup of CloudNativePG
+    names another endpoint, or if that of Velero did not select the claim. In other cases, the earlier
+    success counts for the new settings: if that Job or Backup is deleted or redacted, if you remove a
+    variable, or if you change a volume, a ConfigMap, a Secret, the address in an ObjectStore, or the
+    store of another tool, such as a BackupStorageLocation of Velero. The same applies if you change
+    the `sourcePVC` of VolSync.
 
     A store is inside the cluster if it is a Service with pods, the address of a node, pod or load
     balancer, the host of an Ingress or route, a claim on a disk, a `hostPath` or an `emptyDir`. It

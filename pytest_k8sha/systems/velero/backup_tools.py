@@ -23,7 +23,6 @@ from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
     State,
     Store,
 )
-from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.extension import labels_of, name_of, value_at
 from pytest_k8sha.systems.velero import last_success, policies
 from pytest_k8sha.systems.velero.installation import GROUP, Installation, started
@@ -383,8 +382,7 @@ class _Schedule:
                     State.EXCLUDED, reason, f"remove the label {LEFT_OUT} from the {kind}"
                 )
 
-        key = Key("", "PersistentVolumeClaim", claim.namespace, claim.name)
-        if choice.takes(CLAIMS, labels) or choice.brings(key, claim.pods):
+        if choice.takes_claim(claim.obj, claim.pods):
             return None
 
         if not choice.takes_resource(CLAIMS):

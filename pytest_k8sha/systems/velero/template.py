@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING, Any, Self
 
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.storage import claim_names
-from pytest_k8sha.extension import is_being_deleted, labels_of, selects
+from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
+from pytest_k8sha.extension import is_being_deleted, labels_of, name_of, selects
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
-    from pytest_k8sha.extension import Kind
+    from pytest_k8sha.extension import Kind, Object
     from pytest_k8sha.systems.velero.policies import Policy, VolumeRule
 
 CLAIMS = "persistentvolumeclaims"
@@ -104,6 +104,11 @@ class Choice:
     def takes_resource(self, resource: str) -> bool:
         """Whether backups include objects of this resource, given the right labels."""
         return _is_included(resource, self.included, self.excluded)
+
+    def takes_claim(self, claim: Object, pods: Iterable[Mapping[str, Any]]) -> bool:
+        """Whether backups include a claim, by its own labels or by those of a pod that mounts it."""
+        key = Key("", "PersistentVolumeClaim", claim["metadata"]["namespace"], name_of(claim))
+        return self.takes(CLAIMS, labels_of(claim)) or self.brings(key, pods)
 
     def brings(self, claim: Key, pods: Iterable[Mapping[str, Any]]) -> bool:
         """Whether backups include a claim regardless of its labels. Velero includes the claims that an included pod

@@ -10,6 +10,7 @@ from pytest_k8sha.core.commands import command
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.disaster_recovery.backup.coverage.creation import (
     awaiting_first_backup,
+    awaiting_next_backup,
     is_imported,
     is_newer,
 )
@@ -23,6 +24,8 @@ from pytest_k8sha.systems.velero.installation import GROUP
 from pytest_k8sha.systems.velero.recovery_points.copies import VolumeCopies, key_of
 from pytest_k8sha.systems.velero.recovery_points.locations import store_of
 from pytest_k8sha.systems.velero.schedules import template_of
+from pytest_k8sha.systems.velero.scope import has_redacted_scope
+from pytest_k8sha.systems.velero.template import Choice
 from pytest_k8sha.systems.velero.volume_methods import (
     COPIES_FILES,
     MOVES_SNAPSHOTS,
@@ -79,6 +82,9 @@ class BackupEvidence:
             return replace(answer, last_success="")
         if is_newer(answer.claim.obj, self._last, recovery_point(self._last)):
             return awaiting_first_backup(answer)
+        if self._has_left_out(self._last, answer.claim):
+            problem = f"its last Backup {name_of(self._last)} did not select the claim"
+            return awaiting_next_backup(answer, problem)
         if not kind and lacks_snapshots(self._last):
             is_certain = not self._is_imported(self._last) or _counts_snapshots(self._last)
             return self._missing(
@@ -177,6 +183,15 @@ class BackupEvidence:
         )
         reason = f"{answer.saved_by} should save the volume, but {problem}"
         return replace(answer, state=State.NO_DATA, reason=reason, remedy=remedy)
+
+    def _has_left_out(self, backup: Object, claim: Claim) -> bool:
+        """Whether the filters of a Backup leave out a claim. The Schedule may have been corrected since."""
+        spec = backup.get("spec") or {}
+        if has_redacted_scope(spec):
+            return False
+
+        choice = Choice.of(spec, list(self.objects.kinds.values()))
+        return not choice.takes_claim(claim.obj, claim.pods)
 
     def _has_changed_since(self, backup: Object) -> bool:
         """Whether the template has a selection or method that a Backup lacks."""

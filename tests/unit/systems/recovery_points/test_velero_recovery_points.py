@@ -278,3 +278,27 @@ def test_the_linter_reports_an_annotation_that_names_no_volume(kind, names, is_r
 
     codes = [finding.code for finding in findings({"web.json": json.dumps(obj)})]
     assert ("unknown-volume" in codes) is is_reported
+
+
+@pytest.mark.parametrize(
+    ("earlier", "state"),
+    [
+        ({"labelSelector": {"matchLabels": {"app": "vault"}}}, State.UNKNOWN),
+        ({"orLabelSelectors": [{"matchLabels": {"app": "vault"}}]}, State.UNKNOWN),
+        ({"excludedResources": ["persistentvolumeclaims"]}, State.UNKNOWN),
+        ({"labelSelector": {"matchLabels": {"app": "db"}}}, State.COVERED),
+        ({"excludedResources": ["volumesnapshots.snapshot.storage.k8s.io"]}, State.COVERED),
+    ],
+)
+@pytest.mark.parametrize("view", [dict, redact])
+def test_a_backup_from_before_a_correction_counts_only_if_it_selected_the_claim(
+    earlier, state, view
+):
+    """The snapshot that the Backup counts may be that of another claim."""
+    schedule, _ = scheduled({})
+    _, backup = scheduled(earlier, volumeSnapshotsCompleted=1)
+
+    result = answer(map(view, [*installation(), schedule, backup]), claim(labels={"app": "db"}))
+
+    assert result.state is state
+    assert bool(result.last_success) is (state is State.COVERED)
