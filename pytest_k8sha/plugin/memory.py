@@ -12,8 +12,9 @@ import pytest
 from pytest_k8sha.plugin.collection.bundled_suites import suite_of
 from pytest_k8sha.plugin.session import KEY
 
-MANY_OBJECTS = 800_000
-"""Collecting garbage costs more than it saves in a process with fewer objects, which is one with a small cluster."""
+MANY_OBJECTS = 1_100_000
+"""Collecting garbage costs more than it saves in a process with fewer objects. `k8sha check` on a cluster of 90 pods
+reaches about 900,000."""
 
 
 @pytest.hookimpl(trylast=True)
