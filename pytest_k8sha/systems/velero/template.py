@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Any, Self
 
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.storage import claim_names
-from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.extension import is_being_deleted, labels_of, name_of, selects
 
 if TYPE_CHECKING:
+    from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
     from pytest_k8sha.extension import Kind, Object
     from pytest_k8sha.systems.velero.policies import Policy, VolumeRule
 
@@ -107,6 +107,9 @@ class Choice:
 
     def takes_claim(self, claim: Object, pods: Iterable[Mapping[str, Any]]) -> bool:
         """Whether backups include a claim, by its own labels or by those of a pod that mounts it."""
+        # The linter uses this module too, and must start without pydantic.
+        from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
+
         key = Key("", "PersistentVolumeClaim", claim["metadata"]["namespace"], name_of(claim))
         return self.takes(CLAIMS, labels_of(claim)) or self.brings(key, pods)
 
