@@ -72,7 +72,10 @@ def _rego_mistakes(rego: str, libraries: str, at: FieldPath) -> Iterator[Finding
         message = (
             f"the policy does not read {' or '.join(missing)}, so it admits any such container"
         )
-        remedy = f"apply the same condition to {' and '.join(f'spec.{field}' for field in missing)}"
+        remedy = (
+            "first check that the existing containers comply, including injected ones, then apply the same condition "
+            f"to {' and '.join(f'spec.{field}' for field in missing)}"
+        )
         yield POLICY_GAP.failed(
             f"containers-not-checked:{','.join(missing)}", line, message, remedy
         )
@@ -174,7 +177,8 @@ def _prefix_mistakes(constraint: Object, parameter: str) -> Iterator[Finding]:
         at = FieldPath(constraint, ("spec", "parameters", parameter, index))
         if "/" not in prefix and "." in prefix and ":" not in prefix:
             message = f"the prefix {prefix} also matches any host that starts with it, such as {prefix}.example.org"
-            yield POLICY_GAP.failed("open-prefix", at, message, f"write {prefix}/")
+            remedy = "replace it with the full name of each matching registry that you use, followed by a slash"
+            yield POLICY_GAP.failed("open-prefix", at, message, remedy)
         elif prefix.startswith("docker.io/"):
             message = "the policy compares image names as written, so it denies a short name such as nginx"
             remedy = "write the full name, with docker.io, in each pod"

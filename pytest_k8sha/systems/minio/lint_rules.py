@@ -37,7 +37,10 @@ def _removed_image(image: str, at: FieldPath) -> Iterator[Finding]:
     match = _DOCKER_HUB.match(image)
     if match:
         message = f"{match[1]} was removed from Docker Hub in September 2026, so the pod cannot start on a new node"
-        remedy = f"copy the same tag of quay.io/{match[1]} to your own registry, since MinIO is no longer maintained"
+        remedy = (
+            f"copy the same tag of quay.io/{match[1]} to your own registry, since MinIO is no longer maintained. "
+            "Then set the image to that copy"
+        )
         yield REMOVED_IMAGE.failed("image-removed", at, message, remedy)
 
 

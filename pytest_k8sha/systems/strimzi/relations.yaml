@@ -24,7 +24,10 @@ KafkaRebalance.kafka.strimzi.io:
   - {at: *cluster, to: Kafka.kafka.strimzi.io, requires: spec.cruiseControl, effect: no rebalance is proposed}
 KafkaNodePool.kafka.strimzi.io:
   quorums:
-  - {at: "spec[roles=controller].replicas", shared_by: *cluster, effect: "KRaft needs a majority, and Strimzi cannot change the number of controllers of a running cluster"}
+  - at: "spec[roles=controller].replicas"
+    shared_by: *cluster
+    effect: KRaft needs a majority, and Strimzi cannot change the number of controllers of a running cluster
+    remedy: give a new cluster 3 or 5 controllers; if this one already runs, keep its number and accept the finding
 KafkaTopic.kafka.strimzi.io:
   claims:
   - at: spec.topicName

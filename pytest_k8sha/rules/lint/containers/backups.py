@@ -179,9 +179,11 @@ def _ignored_failure(script: Script, command: Command, program: str) -> Finding 
     elif not may_be_on(script, statements[0], "e", "errexit"):
         cause = "the script has no set -e"
         remedy = "start the script with set -e"
+        if last is not end_of_pipeline:
+            remedy += ", and put each command on its own line, without &&"
     elif last is not end_of_pipeline:
         cause = "set -e does not apply to a command before &&"
-        remedy = "put each command on its own line"
+        remedy = "put each command on its own line, without &&"
     else:
         return None
 

@@ -167,7 +167,7 @@ def _data_off_volume(container: Container, server: Server) -> Iterator[Finding]:
     target = volume if is_in_image_volume else directory
     at = (mount or claims[0]).location
     message = f"{message}, so the data is not on the claim"
-    remedy = f"dump any existing data first, then mount the claim at {target}"
+    remedy = f"dump any existing data first, then mount the claim at {target}, and restore the dump"
     yield mistakes.DATA_DIRECTORY.failed(
         "data-not-on-claim", at, message, remedy, "warning" if mount else None
     )
