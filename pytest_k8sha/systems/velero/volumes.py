@@ -65,7 +65,10 @@ def judge_volume_data(judge: Judge, stored: Stored, plan: VeleroPlan) -> None:
             )
             continue
 
-        remedy = "copy it to a store outside the cluster, with defaultVolumesToFsBackup or snapshotMoveData"
+        remedy = (
+            "set defaultVolumesToFsBackup, or snapshotMoveData for CSI snapshots, in the Schedule; both need the node "
+            "agent. Make sure that no resource policy or annotation skips the volume, and then create a new backup"
+        )
         _report(judge, key, *_best_result(_entries(stored, key)), remedy, "volume-data-not-saved")
 
 

@@ -223,6 +223,19 @@ def test_what_was_saved_of_a_volume(entry: dict[str, Any] | None, verdict: Verdi
     assert judge.conclude()[0] is verdict
 
 
+def test_a_skipped_volume_needs_a_new_backup() -> None:
+    """A change of the Schedule does not change a stored backup, and a resource policy overrides the default method."""
+    backup = stored({**CLAIM, "spec": {"volumeName": "pvc-1"}})
+    backup.volumes = [{"pvcNamespace": "shop", "pvcName": "mysql-0", "skipped": True}]
+    judge = Judge()
+
+    volumes.judge_volume_data(judge, backup, wanted(namespaces=["shop"]))
+
+    (failure,) = [finding for finding in judge.findings if finding.is_failed]
+    assert "resource policy" in failure.remedy
+    assert failure.remedy.endswith("create a new backup")
+
+
 def test_whose_disks_a_trial_leaves_alone() -> None:
     """Only a volume whose data a restore copies may come back beside the application: of any other it could be the very
     disk, which would then go with the scratch namespace."""
