@@ -12,7 +12,7 @@ from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.autoscalers import scale_target
 from pytest_k8sha.core.kubernetes.label_index import LabelIndex, SelectorIndex
-from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, labels_of
+from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, labels_of, value_at
 from pytest_k8sha.core.kubernetes.owners import workload_reference
 from pytest_k8sha.rules.workloads.unread_kinds import AUTOSCALER, WORKLOADS, UnreadKinds
 
@@ -206,15 +206,22 @@ class Indexes:
 
     @cached_property
     def autoscalers(self) -> dict[tuple[str, str, str], Object]:
-        """The first autoscaler of each target, by kind, namespace and name of the target."""
+        """The autoscaler of each target, by kind, namespace and name of the target.
+
+        Of several, it is the one with the lowest minimum, because each can scale the target down to its own.
+        """
         unread = self._inventory.unread
         if AUTOSCALER in unread.refusals:
             # The current replicas then stand for the minimum, which may be lower.
             unread.need_as_context(AUTOSCALER)
             return {}
 
+        def minimum_and_name(scaler: Object) -> tuple[int, str]:
+            minimum = value_at(scaler, "spec.minReplicas")
+            return (minimum if isinstance(minimum, int) else 1), scaler["metadata"].get("name", "")
+
         scalers: dict[tuple[str, str, str], Object] = {}
-        for scaler in self._inventory.autoscalers:
+        for scaler in sorted(self._inventory.autoscalers, key=minimum_and_name):
             target = scale_target(scaler)
             scalers.setdefault((target.kind, target.namespace, target.name), scaler)
         return scalers
@@ -223,7 +230,7 @@ class Indexes:
     def minimums(self) -> dict[tuple[str, str, str], int]:
         """The lowest number of replicas of each of the `autoscalers`, by the same key."""
         return {
-            key: int(scaler["spec"].get("minReplicas") or 1)
+            key: int(value_at(scaler, "spec.minReplicas") or 1)
             for key, scaler in self.autoscalers.items()
         }
 
