@@ -336,11 +336,11 @@ class Verbs(WaitVerb):
 
             cluster.restart("deployment/shop")
 
-        With ``timeout=0`` it does not wait. Raises `UsageError` if the workload is paused, or if its partition keeps
-        all pods. A smaller partition gives a warning, because the pods below it stay. So does the OnDelete strategy,
-        with which the restart is complete only when something else has deleted the pods.
+        With ``timeout=0`` it does not wait. Raises `UsageError` if no pod would be replaced: the workload is paused
+        or scaled to zero, the DaemonSet matches no node, or the partition keeps all pods.
 
-        A workload that is scaled to zero, or a DaemonSet that matches no node, also gives a warning.
+        A smaller partition gives a warning, because the pods below it stay. So does the OnDelete strategy, with which
+        the restart is complete only when something else has deleted the pods.
         """
         target = self._target(reference, namespace)
         require_restartable(target.get(), str(target))

@@ -20,7 +20,16 @@ def restart(spec, resource):
     Verbs.restart(Mock(_target=lambda *_: target), "web")
 
 
-@pytest.mark.parametrize("spec", [partition(3), partition(4), {"paused": True}])
+@pytest.mark.parametrize(
+    "spec",
+    [
+        partition(3),
+        partition(4),
+        {"paused": True},
+        {"replicas": 0},
+        {"kind": "DaemonSet", "replicas": None},
+    ],
+)
 def test_a_restart_that_replaces_no_pod_is_refused(spec):
     resource = Mock()
 
@@ -35,8 +44,6 @@ def test_a_restart_that_replaces_no_pod_is_refused(spec):
     [
         ({}, 0),
         (partition(0), 0),
-        ({"replicas": 0}, 1),
-        ({"kind": "DaemonSet", "replicas": None}, 1),
         (partition(2), 1),
         ({"kind": "StatefulSet", "updateStrategy": {"type": "OnDelete"}}, 1),
     ],
