@@ -128,6 +128,37 @@ def test_a_misspelt_check_id_is_a_usage_error(inner, expression):
     assert result.ret == pytest.ExitCode.USAGE_ERROR
 
 
+@pytest.mark.parametrize("expression", ["token or netwrok", "not quota and (token or netwrok)"])
+def test_a_misspelt_check_name_is_a_usage_error(inner, expression):
+    result = inner.run(str(TENANCY), "--co", "-k", expression)
+
+    assert result.ret == pytest.ExitCode.USAGE_ERROR
+
+
+@pytest.mark.parametrize(
+    ("expression", "warnings"),
+    [
+        ("token or checkout_flow", 1),
+        ("token and not checkout_flow", 0),
+        ("token and not (checkout_flow or netwrok)", 0),
+        ("token or velero", 0),
+    ],
+)
+def test_another_word_that_selects_nothing_gives_a_warning(inner, expression, warnings):
+    result = inner.run(str(TENANCY), "--co", "-W", "default", "-k", expression)
+
+    assert result.ret == pytest.ExitCode.OK
+    assert result.stdout.str().count("PytestWarning") == warnings
+
+
+def test_an_earlier_name_of_a_check_is_not_misspelt(inner):
+    restore = str(bundled("suites", "restore"))
+
+    result = inner.run(restore, "--co", "-W", "error::pytest.PytestWarning", "-k", "is_no_stump")
+
+    assert result.ret == pytest.ExitCode.OK
+
+
 def test_a_misspelt_check_id_runs_no_test_under_xdist(inner):
     result = inner.run(str(TENANCY), "-k", "TEN-TOK or TEN-NTE", workers=1)
 

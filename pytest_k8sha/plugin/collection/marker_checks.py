@@ -24,9 +24,9 @@ def check_markers(item: pytest.Item, *, uses_plugin: bool) -> None:
             continue
 
         if is_check:
-            _warn(item, f"the marker {marker.name} has no effect; pass its value to @check")
+            warn(item, f"the marker {marker.name} has no effect; pass its value to @check")
         elif not uses_plugin:
-            _warn(item, f"the marker {marker.name} has no effect without `cluster` or `fleet`")
+            warn(item, f"the marker {marker.name} has no effect without `cluster` or `fleet`")
 
 
 def _refuse_misspelling(item: pytest.Item, name: str) -> None:
@@ -38,7 +38,8 @@ def _refuse_misspelling(item: pytest.Item, name: str) -> None:
         raise pytest.UsageError(f"{item.nodeid}: there is no marker {name}; use {similar[0]}")
 
 
-def _warn(item: pytest.Item, problem: str) -> None:
+def warn(item: pytest.Item, problem: str) -> None:
+    """Reports a warning during collection."""
     try:
         item.warn(pytest.PytestWarning(problem))
     except pytest.PytestWarning:

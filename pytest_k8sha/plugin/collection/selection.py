@@ -32,10 +32,10 @@ class Selection:
         markers = SELECTION_MARKERS.keys() & _WORD.findall(config.option.markexpr)
         keywords = _WORD.findall(config.option.keyword)
         id_parts = [word.upper() for word in keywords if "-" in word]
+        if keywords:
+            check_keywords(config.option.keyword, items)
         if not markers and not id_parts:
             return
-
-        check_keywords(keywords, items)
 
         for item in items:
             case = case_of(item)
