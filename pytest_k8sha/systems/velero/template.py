@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Any, Self
 
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.storage import claim_names
-from pytest_k8sha.extension import is_being_deleted, labels_of, name_of, selects
+from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.extension import is_being_deleted, labels_of, selects
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
@@ -107,13 +108,9 @@ class Choice:
 
     def takes_claim(self, claim: Object, pods: Iterable[Mapping[str, Any]]) -> bool:
         """Whether backups include a claim, by its own labels or by those of a pod that mounts it."""
-        # The linter uses this module too, and must start without pydantic.
-        from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
+        return self.takes(CLAIMS, labels_of(claim)) or self.brings(ObjectRef.of(claim), pods)
 
-        key = Key("", "PersistentVolumeClaim", claim["metadata"]["namespace"], name_of(claim))
-        return self.takes(CLAIMS, labels_of(claim)) or self.brings(key, pods)
-
-    def brings(self, claim: Key, pods: Iterable[Mapping[str, Any]]) -> bool:
+    def brings(self, claim: Key | ObjectRef, pods: Iterable[Mapping[str, Any]]) -> bool:
         """Whether backups include a claim regardless of its labels. Velero includes the claims that an included pod
         mounts."""
         if not self.takes_resource(CLAIMS):
@@ -134,7 +131,7 @@ class Choice:
         )
 
 
-def _mounts(pod: Mapping[str, Any], claim: Key) -> bool:
+def _mounts(pod: Mapping[str, Any], claim: Key | ObjectRef) -> bool:
     """Whether a long-running pod uses the claim. A completed pod may be gone by the next backup."""
     if is_being_deleted(pod) or is_terminated(pod):
         return False

@@ -82,7 +82,9 @@ class BackupEvidence:
             return replace(answer, last_success="")
         if is_newer(answer.claim.obj, self._last, recovery_point(self._last)):
             return awaiting_first_backup(answer)
-        if self._has_left_out(self._last, answer.claim):
+
+        choice = self._last_choice
+        if choice and not choice.takes_claim(answer.claim.obj, answer.claim.pods):
             problem = f"its last Backup {name_of(self._last)} did not select the claim"
             return awaiting_next_backup(answer, problem)
         if not kind and lacks_snapshots(self._last):
@@ -184,14 +186,13 @@ class BackupEvidence:
         reason = f"{answer.saved_by} should save the volume, but {problem}"
         return replace(answer, state=State.NO_DATA, reason=reason, remedy=remedy)
 
-    def _has_left_out(self, backup: Object, claim: Claim) -> bool:
-        """Whether the filters of a Backup leave out a claim. The Schedule may have been corrected since."""
-        spec = backup.get("spec") or {}
+    @cached_property
+    def _last_choice(self) -> Choice | None:
+        """The filters of the last Backup, if they are known. The Schedule may have been corrected since."""
+        spec = value_at(self._last, "spec") or {}
         if has_redacted_scope(spec):
-            return False
-
-        choice = Choice.of(spec, list(self.objects.kinds.values()))
-        return not choice.takes_claim(claim.obj, claim.pods)
+            return None
+        return Choice.of(spec, list(self.objects.kinds.values()))
 
     def _has_changed_since(self, backup: Object) -> bool:
         """Whether the template has a selection or method that a Backup lacks."""
