@@ -63,12 +63,10 @@ def decision(cluster: Cluster, namespace: str, levels: Mapping[str, str]) -> str
         return ""
 
     level = levels["enforce"]
-    reporting = {mode: levels[mode] for mode in levels if mode != "enforce"}
-    enforcing = [f"{PREFIX}enforce={level}", f"{PREFIX}enforce-version=latest"]
+    enforcing = _label_arguments({"enforce": level})
 
     first = ""
-    if reporting:
-        report = _label_command(namespace, reporting)
+    if report := _report_command(namespace, levels):
         first = f"First set warn and audit, which refuse nothing: `{report}`. "
 
     dry_run = commands.command(
@@ -95,8 +93,8 @@ def next_step(cluster: Cluster, namespace: str, levels: Mapping[str, str], refus
         return f"run `{set_all}`, which refuses no pod"
 
     if refused:
-        reporting = {mode: levels[mode] for mode in levels if mode != "enforce"}
-        first = f"run `{_label_command(namespace, reporting)}`, and " if reporting else ""
+        report = _report_command(namespace, levels)
+        first = f"run `{report}`, and " if report else ""
         enforce = _label_command(namespace, {"enforce": level})
         return (
             f"{first}find out whether {refused} needs its privileges. If so, run nothing else in {namespace}, and "
@@ -107,10 +105,24 @@ def next_step(cluster: Cluster, namespace: str, levels: Mapping[str, str], refus
     return ""
 
 
+def _labels(levels: Mapping[str, str]) -> dict[str, str]:
+    """Includes the versions, because a level alone would leave a pinned version as it is."""
+    labels = {PREFIX + mode: level for mode, level in levels.items()}
+    return labels | {f"{PREFIX}{mode}-version": "latest" for mode in levels}
+
+
+def _label_arguments(levels: Mapping[str, str]) -> list[str]:
+    return [f"{key}={value}" for key, value in _labels(levels).items()]
+
+
+def _report_command(namespace: str, levels: Mapping[str, str]) -> str:
+    """Returns the command for the modes that refuse nothing. Empty if ``levels`` has none."""
+    reporting = {mode: level for mode, level in levels.items() if mode != "enforce"}
+    return _label_command(namespace, reporting) if reporting else ""
+
+
 def _label_command(namespace: str, levels: Mapping[str, str]) -> str:
-    """Also sets the versions, because a level alone would leave a pinned version as it is."""
-    labels = [f"{PREFIX}{mode}={level}" for mode, level in levels.items()]
-    labels += [f"{PREFIX}{mode}-version=latest" for mode in levels]
+    labels = _label_arguments(levels)
     return commands.command("kubectl label --overwrite namespace {} {}", namespace, labels)
 
 
@@ -125,8 +137,7 @@ def set_labels(cluster: Cluster, namespace: Object, levels: Mapping[str, str]) -
     if "enforce" in levels and not _all_pods_meet(cluster, name, levels["enforce"]):
         del levels["enforce"]
 
-    desired = {PREFIX + mode: level for mode, level in levels.items()}
-    desired |= {f"{PREFIX}{mode}-version": "latest" for mode in levels}
+    desired = _labels(levels)
     current = labels_of(namespace)
     labels = {key: value for key, value in desired.items() if current.get(key) != value}
     patch = changes.patch(namespace, {"metadata": {"labels": labels}}, "merge")
