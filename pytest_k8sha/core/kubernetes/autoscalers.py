@@ -1,4 +1,4 @@
-"""Which workload a HorizontalPodAutoscaler scales.
+"""Which workload a HorizontalPodAutoscaler scales, and how far down.
 
 Source: ``HorizontalPodAutoscalerSpec`` in k8s.io/api/autoscaling/v2.
 """
@@ -18,3 +18,14 @@ def scale_target(autoscaler: Object) -> ObjectRef:
         namespace=value_at(autoscaler, "metadata.namespace") or "",
         api_version=str(value_at(target, "apiVersion") or ""),
     )
+
+
+def min_replicas(autoscaler: Object) -> int:
+    """Returns ``spec.minReplicas``, which is 1 by default. It can be 0 with the feature gate HPAScaleToZero."""
+    minimum = value_at(autoscaler, "spec.minReplicas")
+    return minimum if isinstance(minimum, int) else 1
+
+
+def min_active_replicas(autoscaler: Object) -> int:
+    """Returns the lowest number of replicas while the workload is not scaled to zero."""
+    return max(min_replicas(autoscaler), 1)

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.autoscalers import scale_target
+from pytest_k8sha.core.kubernetes.autoscalers import min_active_replicas, min_replicas, scale_target
 from pytest_k8sha.core.kubernetes.label_index import LabelIndex, SelectorIndex
-from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, labels_of, value_at
+from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, labels_of
 from pytest_k8sha.core.kubernetes.owners import workload_reference
 from pytest_k8sha.rules.workloads.unread_kinds import AUTOSCALER, WORKLOADS, UnreadKinds
 
@@ -217,8 +217,7 @@ class Indexes:
             return {}
 
         def minimum_and_name(scaler: Object) -> tuple[int, str]:
-            minimum = value_at(scaler, "spec.minReplicas")
-            return (minimum if isinstance(minimum, int) else 1), scaler["metadata"].get("name", "")
+            return min_replicas(scaler), scaler["metadata"].get("name", "")
 
         scalers: dict[tuple[str, str, str], Object] = {}
         for scaler in sorted(self._inventory.autoscalers, key=minimum_and_name):
@@ -229,10 +228,7 @@ class Indexes:
     @cached_property
     def minimums(self) -> dict[tuple[str, str, str], int]:
         """The lowest number of replicas of each of the `autoscalers`, by the same key."""
-        return {
-            key: int(value_at(scaler, "spec.minReplicas") or 1)
-            for key, scaler in self.autoscalers.items()
-        }
+        return {key: min_active_replicas(scaler) for key, scaler in self.autoscalers.items()}
 
     @property
     def scalable(self) -> list[Workload]:

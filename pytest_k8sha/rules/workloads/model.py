@@ -10,6 +10,7 @@ from typing import Any, TypeVar
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes import limit_ranges
+from pytest_k8sha.core.kubernetes.autoscalers import min_active_replicas
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.disruption_budgets import budget_selects
@@ -122,7 +123,7 @@ class Inventory(Contents):
         if not workload.replicas and (scaler is None or not scale_to_zero.is_source(scaler)):
             return 0
         if scaler is not None:
-            return int(scaler["spec"].get("minReplicas") or 1)
+            return min_active_replicas(scaler)
 
         _, minimum = scale_to_zero.scaler_of(workload) or (None, None)
         if minimum is None:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.autoscalers import scale_target
+from pytest_k8sha.core.kubernetes.autoscalers import min_replicas, scale_target
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.whatif.change.effects import harmful
 from pytest_k8sha.whatif.change.manifests import Key
@@ -81,7 +81,7 @@ def _resets(live: Object, autoscaler: Object, previous: object, declared: int) -
         return
 
     # The autoscaler will have restored its minimum by the time of the upgrade.
-    scaled = max(current, autoscaler["spec"].get("minReplicas", 1))
+    scaled = max(current, min_replicas(autoscaler))
 
     # At the previous value, the autoscaler has changed nothing, and the new value is deliberate.
     if scaled in (previous, declared):

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.autoscalers import scale_target
+from pytest_k8sha.core.kubernetes.autoscalers import min_active_replicas, scale_target
 from pytest_k8sha.core.model import Purpose
 from pytest_k8sha.rules.workloads.purposes import purposes
 from pytest_k8sha.whatif.load import autoscaling
@@ -87,7 +87,7 @@ class Prediction:
             workload = str(scale_target(autoscaler))
             if workload in self.usage:
                 self._scale_ups[workload] = autoscaling.scale_up(autoscaler, self.usage[workload])
-                self.minimum_replicas[workload] = autoscaler["spec"].get("minReplicas") or 1
+                self.minimum_replicas[workload] = min_active_replicas(autoscaler)
 
     def _is_selected(self, replica: Replica) -> bool:
         return not self._namespaces or replica.namespace in self._namespaces

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.autoscalers import min_replicas
 from pytest_k8sha.core.kubernetes.conditions import condition, conditions_of, is_ready
 from pytest_k8sha.core.kubernetes.node_status import is_cordoned
 from pytest_k8sha.core.kubernetes.objects import annotations_of, value_at
@@ -134,7 +135,7 @@ def of_autoscalers(state: ClusterState) -> Iterator[Symptom]:
 
 
 def _at_maximum(state: ClusterState, autoscaler: Object) -> Iterator[Symptom]:
-    minimum = autoscaler["spec"].get("minReplicas", 1)
+    minimum = min_replicas(autoscaler)
     maximum = autoscaler["spec"]["maxReplicas"]
     if minimum >= maximum:  # the number is fixed on purpose
         return

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.autoscalers import scale_target
+from pytest_k8sha.core.kubernetes.autoscalers import min_active_replicas, scale_target
 from pytest_k8sha.core.kubernetes.conditions import conditions_of
 from pytest_k8sha.core.kubernetes.containers import all_containers, long_running
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
@@ -131,7 +131,7 @@ def _judge_autoscaler(
         if _is_worker(inventory, scaler):
             return Finding.not_applicable(scaler, f"its target is {SINGLE_WORKER}")
 
-    least = value_at(scaler, "spec.minReplicas") or 1
+    least = min_active_replicas(scaler)
     most = value_at(scaler, "spec.maxReplicas")
     observation = "; ".join(problem.seen for problem in problems) or f"{least} to {most} replicas"
     steps = [remedies.for_autoscaler(scaler, problem.remedy) for problem in problems]
@@ -216,7 +216,7 @@ def _is_worker(inventory: Inventory, scaler: Object) -> bool:
 
 def _range_problems(inventory: Inventory, scaler: Object) -> Iterator[Finding]:
     spec = scaler.get("spec") or {}
-    least = int(spec.get("minReplicas") or 1)
+    least = min_active_replicas(scaler)
     most = int(spec.get("maxReplicas") or 1)
     to_zero = scale_to_zero.reaches_zero(inventory.indexes, scaler)
     unknown = scale_to_zero.unread_minimum(inventory.indexes, scaler)

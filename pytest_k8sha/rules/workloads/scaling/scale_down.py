@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.core.kubernetes.autoscalers import min_active_replicas
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import remedies
 from pytest_k8sha.rules.workloads.controls import CAPACITY
@@ -117,7 +118,7 @@ def _replicas_after_dip(scaler: Object) -> int:
     (``calculateScaleDownLimitWithBehaviors``)."""
     rules = _scale_down_behavior(scaler)
     replicas = int(scaler["spec"]["maxReplicas"])
-    least = int(scaler["spec"].get("minReplicas") or 1)
+    least = min_active_replicas(scaler)
     if rules.get("selectPolicy") == "Disabled":
         return replicas
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.autoscalers import min_replicas
 from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, value_at
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.workloads import operators
@@ -72,7 +73,7 @@ def scaler_of(workload: Workload) -> tuple[WorkloadScaler, int] | None:
 
 def unread_minimum(indexes: Indexes, scaler: Object | None) -> str:
     """Explains why it is unknown whether an autoscaler's minimum of 1 stands for 0 in its source; empty if known."""
-    if scaler is None or (scaler["spec"].get("minReplicas") or 1) > 1:
+    if scaler is None or min_replicas(scaler) > 1:
         return ""
 
     source = source_of(scaler)
@@ -88,7 +89,7 @@ def reaches_zero(indexes: Indexes, scaler: Object) -> bool:
     source = source_of(scaler)
     if source and (obj := source.read(indexes)):
         return not value_at(obj, source.minimum_field)
-    return bool(scaler["spec"].get("minReplicas") == 0)
+    return min_replicas(scaler) == 0
 
 
 def on_demand(indexes: Indexes, workload: Workload) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.autoscalers import scale_target
+from pytest_k8sha.core.kubernetes.autoscalers import min_active_replicas, scale_target
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.systems.helm.upgrades.steps import ReleaseStep, StepName
 from pytest_k8sha.whatif.change.manifests import Key
@@ -41,7 +41,7 @@ def targets(state: State) -> dict[Key, Object]:
 def scale(cluster: Cluster, key: Key, workload: Object, autoscaler: Object) -> None:
     """Sets another number of replicas within the autoscaler's range. The real one has no metrics to act on."""
     current = workload["spec"]["replicas"]
-    lowest = max(autoscaler["spec"].get("minReplicas", 1), 1)
+    lowest = min_active_replicas(autoscaler)
     highest = autoscaler["spec"]["maxReplicas"]
     wanted = current + 1 if current < highest else current - 1
     replicas = min(max(wanted, lowest), highest)

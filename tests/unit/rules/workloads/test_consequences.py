@@ -51,6 +51,20 @@ def test_a_placeholder_without_pods_is_known_by_its_priority_class():
     assert not bad(budgets.coverage(state))
 
 
+@pytest.mark.parametrize(
+    ("minimums", "lowest"), [((3, 2), 2), ((2, 3), 2), ((3, None), 1), ((3, 0), 1)]
+)
+def test_the_lowest_minimum_of_several_autoscalers_counts(minimums, lowest):
+    target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}
+    scalers = [
+        thing("HorizontalPodAutoscaler", name, scaleTargetRef=target, minReplicas=minimum)
+        for name, minimum in zip("ab", minimums, strict=True)
+    ]
+    web = workload(replicas=4)
+
+    assert inventory(web, autoscalers=scalers).wanted(web) == lowest
+
+
 @pytest.mark.parametrize(("replicas", "variant"), [(4, "autoscaler"), (2, "")])
 def test_a_budget_that_blocks_only_at_the_minimum_names_the_autoscaler(replicas, variant):
     target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}
