@@ -16,6 +16,7 @@ from pytest_k8sha.core.kubernetes.owners import owner_references
 from pytest_k8sha.core.kubernetes.pod_status import (
     IMAGE_ERRORS,
     PERMANENT_IMAGE_ERRORS,
+    SIGNATURE_ERROR,
     all_container_statuses,
     container_statuses,
     is_serving,
@@ -131,10 +132,7 @@ def _of_container(
         is_permanent = reason in PERMANENT_IMAGE_ERRORS or _REFUSED.search(message)
         timeout = 0.0 if is_permanent else SOON
         image = str(spec.get("image", ""))
-        if reason == "SignatureValidationFailed":
-            remedy = f"sign {image} with a key that the signature policy of the node accepts"
-        else:
-            remedy = _image_remedy(spec)
+        remedy = signature_remedy(image) if reason == SIGNATURE_ERROR else _image_remedy(spec)
         return Failure(subject, reason, message, remedy, timeout, container=name, image=image)
 
     if reason in {"CrashLoopBackOff", "RunContainerError", "CreateContainerError"}:
@@ -261,6 +259,14 @@ def _started_after_neighbours(
         elif not any(in_crash_loop(status) for status in container_statuses(pod)):
             return False  # it is still starting
     return True
+
+
+def signature_remedy(image: str) -> str:
+    """Returns the remedy for an image that the signature policy of a node rejects."""
+    return (
+        f"sign {image} with a key that the signature policy of the node accepts, and publish the signature where "
+        "the node reads it (see /etc/containers/registries.d on the node)"
+    )
 
 
 def _image_remedy(spec: Mapping[str, Any]) -> str:

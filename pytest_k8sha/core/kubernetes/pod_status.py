@@ -13,13 +13,16 @@ from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.containers import native_sidecars
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
 
+SIGNATURE_ERROR = "SignatureValidationFailed"
+"""The reason of a container whose image the signature policy of the node rejects."""
+
 PULL_ERRORS = frozenset(
     {
         "ErrImagePull",
         "ImagePullBackOff",
         "RegistryUnavailable",
         "ImageInspectError",
-        "SignatureValidationFailed",
+        SIGNATURE_ERROR,
     }
 )
 """The reasons of a container that waits for an image which a later attempt may get."""

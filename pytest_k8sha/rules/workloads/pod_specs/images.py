@@ -5,8 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.clusters.verbs.failures import signature_remedy
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.kubernetes.pod_status import IMAGE_ERRORS, all_container_statuses
+from pytest_k8sha.core.kubernetes.pod_status import (
+    IMAGE_ERRORS,
+    SIGNATURE_ERROR,
+    all_container_statuses,
+)
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
@@ -17,6 +22,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.model import Inventory
+
+_PULL_REMEDY = "correct the image in the template of its pods, its imagePullSecrets, or the connection to the registry"
 
 
 @check(
@@ -51,11 +58,13 @@ def _judge_pulls(owner: object, pods: list[Object]) -> Finding:
     stuck = set()
     images = []
     reasons = set()
+    steps = set()
     for pod in pods:
         for image, reason, message in _unpulled_images(pod):
             stuck.add(pod["metadata"]["name"])
             images.append(image)
             reasons.add(f"{reason} for {image}: {message}")
+            steps.add(signature_remedy(image) if reason == SIGNATURE_ERROR else _PULL_REMEDY)
 
     observation = f"{len(pods)} pods have their images"
     if stuck:
@@ -67,8 +76,7 @@ def _judge_pulls(owner: object, pods: list[Object]) -> Finding:
         owner,
         observation,
         rule="every pod has its images",
-        remedy="correct the image in the template of its pods, its imagePullSecrets, or the connection to the "
-        "registry; until then a pod that is lost is not replaced",
+        remedy="; ".join([*sorted(steps), "until then a pod that is lost is not replaced"]),
         code=code_of("image-pull-failed", images),
     )
 

@@ -34,6 +34,9 @@ def test_a_pod_that_cannot_get_its_image_fails(reason, fails):
     [finding] = images.waiting(inventory(web, pods=[pod]))
 
     assert finding.is_failed is fails
+    assert (failures.signature_remedy("web:2") in finding.remedy) is (
+        reason == "SignatureValidationFailed"
+    )
 
 
 @pytest.mark.parametrize(("max_surge", "stops_first"), [(0, True), (1, False)])
