@@ -25,7 +25,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.reports import copies, labels, searches
 from pytest_k8sha.reports.answers import text as answers_text
-from pytest_k8sha.reports.answers.questions import is_nothing_broken, run_answers
+from pytest_k8sha.reports.answers.questions import is_nothing_broken, report_answers
 from pytest_k8sha.reports.dependencies import drawing
 from pytest_k8sha.reports.dependencies import text as map_text
 from pytest_k8sha.reports.dependencies.unobserved import unobserved
@@ -225,7 +225,7 @@ def _overview(
     model: ReportModel, comparison: Comparison | None, every: list[Problem]
 ) -> dict[str, Any]:
     """Returns the template variables that the page and the printable summary share."""
-    answers = run_answers(model, every)
+    answers = report_answers(model)
     is_healthy = bool(answers) and is_nothing_broken(model, every)
     return {
         "model": model,

@@ -17,7 +17,7 @@ from pytest_k8sha.core import commands
 from pytest_k8sha.core.text import one_line
 from pytest_k8sha.reports import copies, summary
 from pytest_k8sha.reports.answers import text as answers_text
-from pytest_k8sha.reports.answers.questions import is_nothing_broken, run_answers
+from pytest_k8sha.reports.answers.questions import is_nothing_broken, report_answers
 from pytest_k8sha.reports.fixes.fix_plan import can_be_printed
 from pytest_k8sha.reports.labels import headline, judged, judged_on, plural
 from pytest_k8sha.reports.not_checked import gaps
@@ -32,7 +32,8 @@ from pytest_k8sha.reports.overview.measured_outages import outages as outages
 from pytest_k8sha.reports.overview.measured_outages import outages_part
 from pytest_k8sha.reports.overview.notices import Notices
 from pytest_k8sha.reports.overview.priorities import ENTRY, ESSENTIAL, EXPLANATION, status
-from pytest_k8sha.reports.problems import Problem, TodoItem, first_entries, problems, todo_list
+from pytest_k8sha.reports.problems import Problem, TodoItem, first_entries, problems
+from pytest_k8sha.reports.problems.grouping import todo_items
 from pytest_k8sha.reports.problems.problem_headline import count_and_place, problem_headline
 from pytest_k8sha.reports.problems.problem_lookup import is_listed, requested_checks
 from pytest_k8sha.reports.recovery import standby_text
@@ -183,11 +184,11 @@ class Overview:
 
     @cached_property
     def _items(self) -> list[TodoItem]:
-        return todo_list(self._problems)
+        return todo_items(self.model)
 
     @cached_property
     def _run_answers(self) -> RunAnswers:
-        return run_answers(self.model, self._problems)
+        return report_answers(self.model)
 
     @cached_property
     def _recovery(self) -> list[ScreenSection]:

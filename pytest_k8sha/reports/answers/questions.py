@@ -20,9 +20,10 @@ from pytest_k8sha.reports.answers.observations import RunObservations, undecided
 from pytest_k8sha.reports.answers.skipped_checks import skipped_checks
 from pytest_k8sha.reports.labels import listed, plural
 from pytest_k8sha.reports.overview import releases
-from pytest_k8sha.reports.problems import Consequence, Problem
+from pytest_k8sha.reports.problems import Consequence, Problem, grouping
 from pytest_k8sha.reports.problems.cause_table import FAILED_DRILL, FAILED_TEST
 from pytest_k8sha.reports.recovery.table import recovery_table
+from pytest_k8sha.reports.shared_values import shared
 from pytest_k8sha.reports.whatif.answer import is_whole_run
 
 if TYPE_CHECKING:
@@ -49,6 +50,12 @@ _DEPENDS_ON = {
     RunQuestion.DATA: data.DEPENDS_ON,
 }
 """The ids, or their prefixes, of the checks that can prevent a yes."""
+
+
+@shared
+def report_answers(model: ReportModel) -> RunAnswers:
+    """Returns the `run_answers` for all problems of a report."""
+    return run_answers(model, grouping.problems(model))
 
 
 def run_answers(

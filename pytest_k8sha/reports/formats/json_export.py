@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.reports import copies
 from pytest_k8sha.reports.answers import text as answers_text
-from pytest_k8sha.reports.answers.questions import run_answers
+from pytest_k8sha.reports.answers.questions import report_answers
 from pytest_k8sha.reports.dependencies.unobserved import unobserved
 from pytest_k8sha.reports.fixes import fix_text
 from pytest_k8sha.reports.fixes.fix_plan import Target
@@ -46,7 +46,7 @@ def as_json(
     """
     data = _overview(model)
     every = problems(model)
-    answers = run_answers(model, every)
+    answers = report_answers(model)
     if answers:
         data["answers"] = answers_text.as_json(answers)
     data |= problems_as_json(every, model)

@@ -11,6 +11,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.not_checked import missing_rights, prerequisites
 from pytest_k8sha.reports.screen import cut, wrap
+from pytest_k8sha.reports.shared_values import shared
 from pytest_k8sha.reports.summary import by_reason
 from pytest_k8sha.reports.threshold import is_open
 from pytest_k8sha.rules.judge import described
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.reports.model import ReportModel, Result
 
 
+@shared
 def partly_checked(model: ReportModel) -> list[Result]:
     """Returns the results that passed or failed, but have no verdict for some of their subjects."""
     judged = [

@@ -188,7 +188,7 @@ class Notices:
         for run in self.model.runs:
             selected.update(_test_name(arg) for arg in run.argv if not arg.startswith("-"))
         selected.discard("")
-        return [r for r in results if not r.check or selected & _test_names(r)]
+        return [r for r in results if not r.check or (selected and selected & _test_names(r))]
 
     def leftovers(self) -> list[str]:
         """Returns a line for each object that the run could not remove."""

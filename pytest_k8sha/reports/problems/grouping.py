@@ -33,8 +33,8 @@ from pytest_k8sha.reports.problems.cause_table import (
 from pytest_k8sha.reports.problems.classification import ClassifiedFinding, classify
 from pytest_k8sha.reports.problems.combining import combine_problems
 from pytest_k8sha.reports.problems.evidence import Evidence, is_harmless
-from pytest_k8sha.reports.problems.model import Consequence, Problem
-from pytest_k8sha.reports.problems.ranking import urgency
+from pytest_k8sha.reports.problems.model import Consequence, Problem, TodoItem
+from pytest_k8sha.reports.problems.ranking import todo_list, urgency
 from pytest_k8sha.reports.problems.rating import Rating
 from pytest_k8sha.reports.problems.titles import omission, title
 from pytest_k8sha.reports.shared_values import shared
@@ -72,6 +72,12 @@ def problems(model: ReportModel) -> list[Problem]:
     """Returns all problems, most urgent first, and then all suggestions. Accepted ones are included. Each failed
     finding is in exactly one."""
     return combine_problems(object_problems(model), model)
+
+
+@shared
+def todo_items(model: ReportModel) -> list[TodoItem]:
+    """Returns the to-do list for all `problems`."""
+    return todo_list(problems(model))
 
 
 @shared

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports.fields import Count, Else, Words, read
 from pytest_k8sha.reports.labels import plural
+from pytest_k8sha.reports.shared_values import shared
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import ReportModel
@@ -100,6 +101,7 @@ class StandbyView:
         return {**asdict(self.pair), "summary": self.summary, "workloads": workloads}
 
 
+@shared
 def standby_answers(model: ReportModel) -> list[StandbyView]:
     """Returns an answer for each pair of clusters, the one with the most failures first."""
     order = list(_LABELS)

@@ -23,8 +23,8 @@ from pytest_k8sha.reports.problems import (
     TodoItem,
     first_entries,
     problems,
-    todo_list,
 )
+from pytest_k8sha.reports.problems.grouping import todo_items
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.fix import Change
@@ -166,7 +166,7 @@ class _Texts:
 def todo_view(model: ReportModel, anchors: Mapping[str, str]) -> TodoView:
     """Builds the list. ``anchors`` has the HTML anchor of each check."""
     every = problems(model)
-    items = todo_list(every)
+    items = todo_items(model)
 
     # The page opens with the same entries as the terminal.
     problem_items = [item for item in items if not item.suggestion]

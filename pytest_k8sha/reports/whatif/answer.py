@@ -16,6 +16,7 @@ from pytest_k8sha.reports.copies import REHEARSALS
 from pytest_k8sha.reports.dependencies.text import block_on_hang, depend_on
 from pytest_k8sha.reports.labels import listed, plural
 from pytest_k8sha.reports.model import WORST_FIRST, Finding, ReportModel, Result, severity_rank
+from pytest_k8sha.reports.shared_values import shared
 from pytest_k8sha.reports.whatif import rows
 from pytest_k8sha.whatif.selection import RECOVERY_CHECKS, STANDBY_CREDENTIALS, STANDBY_REHEARSAL
 
@@ -89,6 +90,7 @@ class WhatIfAnswer:
         return grouped((row.subject, row.change) for row in fields)
 
 
+@shared
 def is_whole_run(model: ReportModel) -> bool:
     """Whether the run has only checks of `k8sha whatif`."""
     if loses_cluster(model):
@@ -98,6 +100,7 @@ def is_whole_run(model: ReportModel) -> bool:
     )
 
 
+@shared
 def loses_cluster(model: ReportModel) -> bool:
     """Whether the run has the checks of `k8sha whatif --lose cluster`, and only checks of that command."""
     checks = {result.check for result in model.results}
