@@ -148,6 +148,22 @@ def assign(condition: Condition, resolve: Callable[[Atom], Condition | None]) ->
     return value
 
 
+def is_certain(condition: Condition, resolve: Callable[[Atom], bool | None]) -> bool:
+    """Whether `assign` would return True. This is several times as fast, because it builds no condition."""
+    if isinstance(condition, bool):
+        return condition
+    if isinstance(condition, Junction):
+        for part in condition.parts:
+            if is_certain(part, resolve) is not condition.every:
+                return not condition.every
+        return condition.every
+
+    value = resolve(condition)
+    if value is None:
+        return False
+    return value if isinstance(condition, Unknown) else value is not condition.negated
+
+
 def assuming(condition: Condition, *, unknown: bool) -> Condition:
     """With ``unknown`` false, returns when the condition is certain to hold; with true, when it may hold."""
     return assign(condition, lambda atom: unknown if isinstance(atom, Unknown) else None)

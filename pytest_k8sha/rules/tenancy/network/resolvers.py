@@ -19,7 +19,7 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
     End,
     Ports,
     any_of,
-    assign,
+    is_certain,
 )
 from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Place, Pod
 
@@ -93,7 +93,7 @@ class Connection(NamedTuple):
     port: int
 
     def satisfies(self, condition: Condition) -> bool:
-        return assign(condition, self._resolve) is True
+        return is_certain(condition, self._resolve)
 
     def _resolve(self, atom: Atom) -> bool | None:
         if isinstance(atom, Ports):
