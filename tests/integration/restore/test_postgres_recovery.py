@@ -397,9 +397,12 @@ def test_a_changed_value_fails_without_data_checksums(idle_backup, store):
     assert detection.codes(idle_backup.check()) == ["base-backup-damaged"]
 
 
-def test_a_source_without_a_system_identifier_passes_only_with_a_query(backup):
+def test_a_source_without_a_system_identifier_passes_only_with_a_query_of_its_data(backup):
     backup.entry["source"] = {"kind": "StatefulSet", "namespace": "shop", "name": "db"}
     del backup.entry["query"]
+    assert backup.check().conclude()[0] is Verdict.INCONCLUSIVE
+
+    backup.entry["query"] = "SELECT count(*) > 0 FROM pg_class"
     assert backup.check().conclude()[0] is Verdict.INCONCLUSIVE
 
     backup.entry["query"] = ALL_ORDERS

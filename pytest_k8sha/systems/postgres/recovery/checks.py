@@ -57,7 +57,7 @@ def check_recovery(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
     The backup must have the system identifier that a CloudNativePG Cluster or Crunchy's
     PostgresCluster reports. With `target_time`, another identifier is inconclusive, because a major
     upgrade changes it. If none is reported, only `query` shows that a store in the plan belongs to
-    `source`. The result is then inconclusive without it.
+    `source`. The result is then inconclusive without it, or if it is true in an empty database too.
 
     The RPO is the age of the last recovered commit, or of the base backup if that is newer. Above
     `max_age`, the result is inconclusive, because an idle database archives nothing. It fails with

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
+from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.systems.postgres.recovery.archive import Defect, DefectiveBackup
 from pytest_k8sha.systems.postgres.recovery.server import (
@@ -18,6 +19,7 @@ from pytest_k8sha.systems.postgres.recovery.server import (
 if TYPE_CHECKING:
     from pathlib import Path
 
+    from pytest_k8sha.core.runtime.processes import Completed
     from pytest_k8sha.systems.postgres.recovery.plan import PostgresBackupPlan
 
 _DATA_CORRUPTED = "XX001"
@@ -89,9 +91,7 @@ def check_relations(server: TemporaryServer) -> None:
 
 def check_query(server: TemporaryServer, plan: PostgresBackupPlan, output: Path) -> None:
     """Runs the user's query. Its result is production data, and stays in the file ``output``."""
-    statements = ["SET default_transaction_read_only = on", plan.query]
-    options = commands.options(command=statements, output=output)
-    result = server.run(*_PSQL, *options, database=plan.database)
+    result = _run_query(server, plan.query, plan.database, output)
 
     subject = f"the query in database {plan.database}"
     errors = server.take_errors()
@@ -100,13 +100,35 @@ def check_query(server: TemporaryServer, plan: PostgresBackupPlan, output: Path)
     if result.code:
         raise error_for(f"{subject} failed", errors)
 
-    with output.open("rb") as file:
-        value = file.read(16).strip()
+    value = _first_value(output)
     if value in {b"f", b""}:
         raise DefectiveBackup(Defect.QUERY_FAILED, f"{subject} did not return true")
     if value != b"t":
         remedy = "write it as a condition, such as SELECT count(*) > 0 FROM orders"
         raise Inconclusive(f"{subject} did not return one boolean", remedy=remedy)
+
+
+def is_true_without_data(server: TemporaryServer, query: str, output: Path) -> bool:
+    """Whether a query is true in an empty database too. It then says nothing about the recovered data."""
+    database = nonce("empty")
+    create = commands.options(command=f'CREATE DATABASE "{database}" TEMPLATE template0')
+    if server.run(*_PSQL, *create).code:
+        raise error_for("an empty database could not be created", server.take_errors())
+
+    result = _run_query(server, query, database, output)
+    server.take_errors()  # a missing table is the expected outcome, and must not be blamed on a later step
+    return not result.code and _first_value(output) == b"t"
+
+
+def _run_query(server: TemporaryServer, query: str, database: str, output: Path) -> Completed:
+    statements = ["SET default_transaction_read_only = on", query]
+    options = commands.options(command=statements, output=output)
+    return server.run(*_PSQL, *options, database=database)
+
+
+def _first_value(output: Path) -> bytes:
+    with output.open("rb") as file:
+        return file.read(16).strip()
 
 
 def check_pages(server: TemporaryServer) -> None:

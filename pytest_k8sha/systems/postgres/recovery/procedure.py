@@ -46,6 +46,8 @@ class PostgresRecovery:
     """The seconds until the server accepted connections."""
     checked_by: list[str] = field(default_factory=list)
     has_checksums: bool = True
+    is_query_always_true: bool = False
+    """Whether the query is true in an empty database too. Only tested if the identifier of the source is unknown."""
 
     @property
     def rpo(self) -> float | None:
@@ -168,8 +170,14 @@ class PostgresRecovery:
         self.checked_by.append("pg_amcheck")
 
         if self.plan.query:
-            integrity.check_query(server, self.plan, workspace.folder / "query.out")
+            output = workspace.folder / "query.out"
+            integrity.check_query(server, self.plan, output)
             self.checked_by.append("the query")
+
+            if self.plan.source and not self.system_id:
+                self.is_query_always_true = integrity.is_true_without_data(
+                    server, self.plan.query, output
+                )
 
         if self.has_checksums:
             server.shut_down(process)

@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 _MAX_CLOCK_SKEW = 300.0
 _UNIDENTIFIED = (
     "it may be the backup of another database, because the system identifier of `source` is unknown; "
-    "remedy: set `query` in the restore plan to a query that is true only for this database"
+    "remedy: set `query` in the restore plan to a query that reads a table which only this database has"
 )
 _NEW_BACKUP = "take a new full base backup now"
 _REMEDIES = {
@@ -153,7 +153,8 @@ class PostgresBackup:
 
     def _may_be_another_database(self, recovery: PostgresRecovery) -> bool:
         """Whether only the plan says that the recovered backup is that of `source`."""
-        if self.plan.source is None or recovery.system_id or self.plan.query:
+        is_identified_by_query = self.plan.query and not recovery.is_query_always_true
+        if self.plan.source is None or recovery.system_id or is_identified_by_query:
             return False
 
         barman = self.plan.barman or BarmanPlan()
