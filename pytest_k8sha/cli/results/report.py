@@ -12,6 +12,7 @@ from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.audits.evidence import controls_option
 from pytest_k8sha.cli.results import recorded_run
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.runtime import garbage_collection
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
@@ -71,6 +72,8 @@ them.
 @click.option("--details", is_flag=True, help="Print the result in full, instead of on one screen.")
 @options.as_json
 @options.debug
+# The model of a fleet has millions of objects, and a collection between two steps would visit them all.
+@garbage_collection.paused()
 def report(
     records: tuple[Path, ...],
     *,
