@@ -9,11 +9,12 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import durations
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.core.model import ObjectRef
@@ -57,6 +58,8 @@ class NameServer:
 
     service: Object
     pods: list[Object]
+    unselected: list[Object] = field(default_factory=list)
+    """The pods with `LABEL`, if the Service selects no pod at all."""
 
     @property
     def ready(self) -> list[Object]:
@@ -88,20 +91,24 @@ def find(cluster: Cluster) -> NameServer:
             "and it is not known whether this cluster uses it"
         )
 
-    server = NameServer(services[0], pods)
+    # A pod with the label gets no query unless the Service selects it.
+    selector = services[0]["spec"].get("selector") or {}
+    selected = [pod for pod in pods if selector.items() <= labels_of(pod).items()]
+    server = NameServer(services[0], selected)
     if not server.ready:
-        return _with_selected_pods(cluster, server)
+        return _with_selected_pods(cluster, server, labelled=pods)
     return server
 
 
-def _with_selected_pods(cluster: Cluster, server: NameServer) -> NameServer:
+def _with_selected_pods(cluster: Cluster, server: NameServer, labelled: list[Object]) -> NameServer:
     """Returns the server with the pods that its Service selects, since a replacement for kube-dns may lack `LABEL`."""
     selector = server.service["spec"].get("selector")
     if not selector:
         raise NotEvaluated(f"{server.subject} has no selector, so it is not known what answers")
 
     labels = ",".join(f"{key}={value}" for key, value in selector.items())
-    return NameServer(server.service, cluster.resource("v1", "Pod").list(NAMESPACE, labels=labels))
+    pods = cluster.resource("v1", "Pod").list(NAMESPACE, labels=labels)
+    return NameServer(server.service, pods, unselected=[] if pods else labelled)
 
 
 @check(
@@ -136,6 +143,7 @@ def judge_places(cluster: Cluster, judge: Judge) -> None:
     fails.
 
     A DNS without a ready pod is broken now, and an exception for its redundancy does not cover that.
+    Only the pods that its Service selects count.
     It is not evaluated if its Service has no selector, or if it has no pod on GKE, where Cloud DNS
     may answer.
     """
@@ -144,10 +152,18 @@ def judge_places(cluster: Cluster, judge: Judge) -> None:
     ready = len(server.ready)
     pod_nodes = sorted({pod["spec"]["nodeName"] for pod in server.ready})
     placement = f"{ready} ready pods on {', '.join(pod_nodes) or 'no node'}"
+    if server.unselected:
+        placement += f"; its selector matches none of the pods with the label {LABEL}"
     if not ready:
         placement += "; it is not known whether clusterDNS of the kubelets names another server"
 
     advice = DnsAdvice(cluster, server.service, server.ready)
+    shortage = Advice()
+    if server.unselected:
+        shortage = advice.select(LABEL)
+    elif ready < 2:
+        shortage = advice.add_replica()
+
     judge.that(
         ready >= 2,
         server.ref,
@@ -155,7 +171,7 @@ def judge_places(cluster: Cluster, judge: Judge) -> None:
         rule="the cluster DNS has at least two ready pods",
         cause=f"{ready} ready pods",
         code=f"too-few-ready-pods:{ready}",
-        **(advice.add_replica() if ready < 2 else Advice()),
+        **shortage,
     )
     if ready < 2:
         return

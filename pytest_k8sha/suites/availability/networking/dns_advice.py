@@ -6,15 +6,22 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING, TypedDict
 
+from pytest_k8sha.clusters.verbs.failures import in_crash_loop
+from pytest_k8sha.core.commands import command
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import RootCause
+from pytest_k8sha.core.kubernetes import selectors
+from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.flags import command_line, flag_value
-from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of, namespace_of, value_at
+from pytest_k8sha.core.kubernetes.pod_status import all_container_statuses, is_terminated
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.faults.probes.cluster_health import managed_control_plane
 from pytest_k8sha.rules.workloads import inventory, managers
 from pytest_k8sha.rules.workloads.fixes import replicas, spreading
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable
+from pytest_k8sha.rules.workloads.health.pods import restart_remedy
+from pytest_k8sha.rules.workloads.health.symptom import describe_command
 from pytest_k8sha.rules.workloads.pod_placement import shared_nodes
 from pytest_k8sha.rules.workloads.pod_placement.spread_remedies import spread_remedy, widest_key
 from pytest_k8sha.rules.workloads.scheduler.topology import Topology
@@ -51,7 +58,7 @@ class DnsAdvice:
                 remedy="run at least two ready replicas of the DNS server, on different nodes"
             )
         if len(self.pods) < workload.replicas:
-            return Advice(remedy=f"repair the pods of {workload.ref} that are missing or not ready")
+            return Advice(remedy=self._repair(workload))
 
         autoscaler = self._autoscaler()
         if autoscaler:
@@ -70,6 +77,22 @@ class DnsAdvice:
             with ApiError.suppress(403):
                 return Advice(remedy=remedy, fix=replicas.scale_up(Planner(self._system), workload))
         return Advice(remedy=remedy)
+
+    def select(self, label: str) -> Advice:
+        """Returns the advice for a Service that selects no pod, although pods have the ``label`` of a DNS server."""
+        # The Service may belong to a replacement whose pods are gone.
+        if self._workload:
+            return self.add_replica()
+
+        set_selector = command(
+            "kubectl -n {} set selector service {} {}",
+            namespace_of(self.service),
+            name_of(self.service),
+            label,
+        )
+        return Advice(
+            remedy=f"have the Service select the pods of the DNS server: `{set_selector}`"
+        )
 
     def spread(self, domain: str) -> Advice:
         """Returns the advice for ready pods that share a ``node`` or a ``zone``."""
@@ -94,6 +117,34 @@ class DnsAdvice:
         shared_node = self._shared_node(workload) if len(nodes) == 1 else None
         cause = shared_node or RootCause(managers.COLOCATED, title, remedy, workload.ref)
         return Advice(remedy=remedy, fix=fix, caused_by=cause)
+
+    def _repair(self, workload: Workload) -> str:
+        """Returns the step that shows why a Deployment lacks ready pods."""
+        pods = self._system.pods_of(workload)
+        unready = [p for p in pods if not (is_ready(p) or is_terminated(p) or is_being_deleted(p))]
+        if not unready:
+            describe = command(
+                "kubectl -n {} describe replicaset -l {}",
+                workload.namespace,
+                selectors.text(value_at(workload.obj, "spec.selector")),
+            )
+            # After repeated refusals, a ReplicaSet waits for minutes before it tries again.
+            restart = command(
+                "kubectl -n {} rollout restart deployment {}", workload.namespace, workload.name
+            )
+            return (
+                f"correct what keeps {workload.ref} from creating pods, which `{describe}` shows; "
+                f"then run `{restart}`, so that it tries again at once"
+            )
+
+        pod = min(unready, key=name_of)
+        for container in all_container_statuses(pod):
+            if in_crash_loop(container):
+                last = value_at(container, "state.terminated") or value_at(
+                    container, "lastState.terminated"
+                )
+                return restart_remedy(pod, container, last or {})
+        return f"correct the cause that {describe_command(pod)} shows"
 
     def _add_constraint(self, workload: Workload, key: str) -> str:
         """Names each field, because a constraint that also counts the old pods can put all new ones in one place."""
