@@ -21,10 +21,12 @@ from pytest_k8sha.disaster_recovery.multicluster import overview, table
 from pytest_k8sha.disaster_recovery.multicluster.cluster_status import (
     HEALTH,
     IDENTITY,
+    LEADERS,
     NODES,
     ClusterStatus,
 )
 from pytest_k8sha.disaster_recovery.multicluster.overview import IMBALANCE, SLOW, SOON, Overview
+from pytest_k8sha.faults.probes.cluster_health.leader_leases import leaderless_remedy
 from pytest_k8sha.rules.catalogue import Cause, check
 
 _OWN_ACCOUNTS = ("system:serviceaccount:k8sha:", "system:serviceaccount:k8sha-")
@@ -126,8 +128,7 @@ def quick(judge: Judge, fleet_state: Overview) -> None:
     severity="critical",
     impact="observe",
     why="A standby with a broken component cannot take over.",
-    remedy="Repair the component that the finding names; `kubectl get --raw /readyz?verbose` shows the API server's "
-    "own checks.",
+    remedy="Correct the error that the log or the events of the named component show.",
     controls=FLEET_CONTROLS,
     causes=[Cause("cluster-unhealthy", "broken", "{object} {has|have} unhealthy core components")],
 )
@@ -146,7 +147,25 @@ def healthy(judge: Judge, fleet_state: Overview) -> None:
             or "every check of /readyz and every system workload is healthy"
         )
         code = cause_code("unhealthy-component", map(_component, status.failing))
-        judge.that(not status.failing, _subject(status), seen=summary, code=code)
+        remedy = _repair(status) if status.failing else ""
+        judge.that(not status.failing, _subject(status), seen=summary, code=code, remedy=remedy)
+
+
+def _repair(status: ClusterStatus) -> str:
+    """Returns the remedy for the first failure, since the others may follow from it. ``/readyz`` covers only the API
+    server: it passes while the scheduler or a system workload is down."""
+    failure = status.failing[0]
+    name = _component(failure)
+    if_managed = "If a provider runs the control plane, contact its support"
+
+    if failure.startswith("readyz: "):
+        return f"correct the error that the log of kube-apiserver shows for its check {name}. {if_managed}"
+    if name in LEADERS:
+        return f"{leaderless_remedy(name)}. {if_managed}"
+    return (
+        f"find a pod of {name} that is not ready with `kubectl -n kube-system get pods`, and correct the cause that "
+        "its events or its log show; if a pod is missing, read the events of its ReplicaSet or DaemonSet"
+    )
 
 
 @check(

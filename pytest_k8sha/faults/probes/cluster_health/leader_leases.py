@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from pytest_k8sha.core.commands import command
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.probes.cluster_health.control_plane import (
@@ -13,6 +14,18 @@ from pytest_k8sha.faults.probes.cluster_health.control_plane import (
     age,
     ahead,
 )
+
+
+def leaderless_remedy(name: str, operator: str = "") -> str:
+    """Returns the remedy for a component without a leader. Starting one that crashes would change nothing."""
+    if operator:
+        return f"contact {operator} support"
+
+    logs = command("kubectl -n kube-system logs -l component={}", name)
+    return (
+        f"correct the error in the log of {name} (with kubeadm: `{logs}`); "
+        "if it was stopped, start it again on a control plane node"
+    )
 
 
 def judge_leaders(
@@ -51,7 +64,7 @@ def judge_leaders(
         leading = bool(holder) and seconds is not None and seconds <= duration
         if not leading:
             renewal = "never" if seconds is None else f"{seconds:.0f} s ago"
-            remedy = f"contact {operator} support" if operator else f"start {name} again"
+            remedy = leaderless_remedy(name, operator)
             problems.append((f"there is no leader (last renewed {renewal})", remedy))
 
         # A long duration is a failure only if the user can shorten it.

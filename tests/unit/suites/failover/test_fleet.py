@@ -206,3 +206,25 @@ def test_each_service_without_an_address_is_a_problem_of_its_team() -> None:
         )
         == 2
     )
+
+
+@pytest.mark.parametrize(
+    ("failing", "component"),
+    [
+        (("kube-scheduler: no leader",), "kube-scheduler"),
+        (("deployment coredns: 0 of 2 ready",), "coredns"),
+        (("readyz: etcd", "kube-scheduler: no leader"), "etcd"),
+    ],
+)
+def test_the_remedy_is_about_the_first_component_that_fails(
+    failing: tuple[str, ...], component: str
+) -> None:
+    """``/readyz`` passes while the scheduler or a system workload is down, so it shows nothing about them."""
+    judge = Judge(rule="r", remedy="m")
+
+    fleet.healthy(judge, Overview([make_status("east", failing=failing)]))
+
+    (finding,) = judge.findings
+    named = [name for name in ("kube-scheduler", "coredns", "etcd") if name in finding.remedy]
+    assert named == [component]
+    assert "/readyz" not in finding.remedy
