@@ -17,6 +17,7 @@ from pytest_k8sha.core.kubernetes.objects import (
     annotations_of,
     group_of,
     is_being_deleted,
+    labels_of,
     name_of,
     namespace_of,
     value_at,
@@ -43,6 +44,8 @@ KILLS = 2
 """The number of evictions, or of restarts that end with a lack of memory, that is no longer an accident."""
 _START_TIME = 60
 """A container that exits by itself within this many seconds has failed to start."""
+_MAX_NAMED = 3
+"""A command selects more pods than this by their labels."""
 
 # The reasons with which a kubelet evicts or rejects a pod. Those of a node's shutdown are not among them.
 _EVICTED = (
@@ -257,10 +260,31 @@ def _of_evictions(state: ClusterState, pods: list[Object]) -> Iterator[Symptom]:
         quote(latest["status"]),
         since=since,
         grace=0.0 if is_serious and state.age(latest, since) < DAY else NEVER,
-        remedy="set the pod's requests and limits to what it really uses, or give the nodes more of that resource",
+        remedy=_eviction_remedy(recent),
         causes=_node_of(state, latest),
         may_be_overload=was_evicted_by_pressure(latest),
     )
+
+
+def _eviction_remedy(pods: list[Object]) -> str:
+    """Evicted pods outlast the correction of their workload, and are reported until they are deleted."""
+    remedy = "set the pod's requests and limits to what it really uses, or give the nodes more of that resource"
+    # A pod without an owner may be the only copy of its manifest.
+    if not all(map(owner_of, pods)):
+        return remedy
+
+    namespace = namespace_of(pods[0])
+    shared = set.intersection(*(set(labels_of(pod).items()) for pod in pods))
+    if len(pods) > _MAX_NAMED and shared:
+        selector = ",".join(f"{key}={value}" for key, value in sorted(shared))
+        delete = command(
+            "kubectl -n {} delete pod --field-selector=status.phase=Failed -l {}",
+            namespace,
+            selector,
+        )
+    else:
+        delete = command("kubectl -n {} delete pod {}", namespace, sorted(map(name_of, pods)))
+    return f"{remedy}; then delete the evicted pods: `{delete}`"
 
 
 def was_evicted_by_pressure(pod: Object) -> bool:

@@ -412,3 +412,29 @@ def test_an_unrelated_problem_does_not_hide_a_symptom():
 def test_every_cause_that_explains_a_symptom_exists():
     names = set(joining.EXPLAINED_BY).union(*joining.EXPLAINED_BY.values())
     assert names - cause_table().causes.keys() == set()
+
+
+def evicted_pods(count, owner=None):
+    status = {"phase": "Failed", "reason": "Evicted"}
+    return [
+        make("v1/Pod", f"web-{i}", age=HOUR, owner=owner, status=status, labels={"app": "web"})
+        for i in range(count)
+    ]
+
+
+@pytest.mark.parametrize(
+    ("count", "selection"),
+    [(2, {"web-0", "web-1"}), (50, {"app=web", "--field-selector=status.phase=Failed"})],
+)
+def test_the_remedy_for_evictions_deletes_the_pods_that_would_keep_the_finding(count, selection):
+    owner = make("apps/v1/ReplicaSet")
+
+    (finding,) = judged(owner, *evicted_pods(count, owner))
+
+    assert {"delete", *selection} <= set(finding.remedy.split("`")[1].split())
+
+
+def test_no_remedy_deletes_an_evicted_pod_that_nothing_replaces():
+    (finding,) = judged(*evicted_pods(1))
+
+    assert "kubectl" not in finding.remedy
