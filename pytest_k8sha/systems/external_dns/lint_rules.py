@@ -156,14 +156,21 @@ def object_mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:
 
 def _misspelled_annotation(key: str, at: FieldPath) -> Iterator[Finding]:
     known = (*ANNOTATIONS, *ANNOTATIONS_OF_ROUTING)
-    name = key.partition("/")[2]
+    prefix, _, name = key.partition("/")
     if name in known:
         return
 
-    similar = get_close_matches(name, known, n=1, cutoff=0.85)
-    if similar:
-        code = f"unknown-annotation:{name}"
-        yield DNS_RECORD.failed(code, at, f"{name} is ignored", f"write {similar[0]}", "warning")
+    # The closest name to external-hostname is its opposite, which publishes the cluster IP.
+    similar = get_close_matches(name.removeprefix("external-"), known, n=1, cutoff=0.85)
+    if not similar:
+        return
+
+    remedy = f"write {similar[0]}"
+    if f"{prefix}/{similar[0]}" in annotations_of(at.obj):
+        remedy = f"remove it; the object already has {similar[0]}, so change that if this value should apply"
+    yield DNS_RECORD.failed(
+        f"unknown-annotation:{name}", at, f"{name} is ignored", remedy, "warning"
+    )
 
 
 @lint_rule(

@@ -1,6 +1,10 @@
 ClusterConfiguration.kubeadm.k8s.io:
   quorums:
-  - {at: etcd.external.endpoints, effect: etcd needs a majority, rule: LNT-056, code: even-etcd}
+  - at: etcd.external.endpoints
+    effect: etcd needs a majority
+    remedy: add one member to the etcd cluster if it has an even number, and list the endpoints of all members
+    rule: LNT-056
+    code: even-etcd
   limits:
   - &election
     at: "{controllerManager,scheduler}[!extraArgs.leader-elect=false].extraArgs"

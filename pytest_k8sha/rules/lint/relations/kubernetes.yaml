@@ -78,8 +78,16 @@ StatefulSet.apps:
     to: StorageClass.storage.k8s.io
     effect: no volume is provisioned
   quorums:
-  - {at: spec.replicas, runs: '^(\S*/)?etcd[:@ ](?![\s\S]*(grpc-proxy|gateway) start)', effect: etcd needs a majority}
-  - {at: spec.replicas, runs: '^(\S*/)?(cp-|kubernetes-)?zookeeper[:@ ]', effect: ZooKeeper needs a majority}
+  - at: spec.replicas
+    runs: '^(\S*/)?etcd[:@ ](?![\s\S]*(grpc-proxy|gateway) start)'
+    effect: etcd needs a majority
+    remedy: >-
+      add one replica, and list it in --initial-cluster in the same change. If etcd already runs, first run
+      `etcdctl member add` for it, unless its start script does, and also set --initial-cluster-state=existing
+  - at: spec.replicas
+    runs: '^(\S*/)?(cp-|kubernetes-)?zookeeper[:@ ]'
+    effect: ZooKeeper needs a majority
+    remedy: add one replica, and add it to the list of servers of every member in the same change
 StatefulSet.apps Deployment.apps:
   quorums:
   - at: spec.replicas

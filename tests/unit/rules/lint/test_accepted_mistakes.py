@@ -198,3 +198,53 @@ def test_flux_must_not_substitute_the_variables_of_a_script(
         {} if setting == "no postBuild" else {"postBuild": {"substitute": {"REGION": "east"}}}
     )
     assert codes("LNT-008", release) == ["replaced-by-flux"] * is_wrong
+
+
+@pytest.fixture
+def remedies(tmp_path):
+    def lint(rule, *objects):
+        (tmp_path / "all.yaml").write_text(yaml.safe_dump_all(objects))
+        findings = linter.lint(files.read([tmp_path])).findings
+        return [f.remedy for f in findings if f.rule.id == rule]
+
+    return lint
+
+
+@pytest.mark.parametrize("replicas", [2, 6])
+def test_a_new_replica_of_etcd_is_registered_as_a_member(remedies, replicas):
+    """A pod that is only added crashes, and one that is only removed remains a voting member."""
+    (remedy,) = remedies("LNT-118", workload("registry.k8s.io/etcd:3.6.5-0", replicas))
+
+    assert "etcdctl member add" in remedy
+    assert "--initial-cluster-state=existing" in remedy
+
+
+def published(*names):
+    annotations = {f"external-dns.alpha.kubernetes.io/{name}": "a.example.com" for name in names}
+    return {
+        "apiVersion": "v1",
+        "kind": "Service",
+        "metadata": {"name": "web", "annotations": annotations},
+        "spec": {"type": "LoadBalancer", "ports": [{"port": 80}]},
+    }
+
+
+@pytest.mark.parametrize(
+    ("written", "meant"),
+    [
+        ("hostnames", "hostname"),
+        ("external-hostname", "hostname"),
+        ("internal-hostnames", "internal-hostname"),
+    ],
+)
+def test_a_misspelled_host_name_keeps_the_address_that_it_means(remedies, written, meant):
+    (remedy,) = remedies("LNT-061", published(written))
+
+    assert remedy.split()[-1] == meant
+    assert remedies("LNT-061", published(meant)) == []
+
+
+def test_a_misspelled_annotation_is_not_renamed_over_the_one_that_works(remedies):
+    (remedy,) = remedies("LNT-061", published("hostname", "hostnames"))
+
+    assert remedy.startswith("remove")
