@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.clusters.kube.changes import managed_by
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import EnvironmentFailure, RequestError
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
@@ -24,7 +26,11 @@ from pytest_k8sha.rules.tenancy.permissions.access import (
     served_pairs,
 )
 from pytest_k8sha.rules.tenancy.permissions.access_types import READING
-from pytest_k8sha.rules.tenancy.permissions.rbac_rules import ANONYMOUS, UNAUTHENTICATED
+from pytest_k8sha.rules.tenancy.permissions.rbac_rules import (
+    ANONYMOUS,
+    API_VERSION,
+    UNAUTHENTICATED,
+)
 from pytest_k8sha.rules.tenancy.subjects import about_persona
 from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant, authorize
 from pytest_k8sha.suites.tenancy import controls
@@ -415,18 +421,37 @@ def _remedy(
     if not any(pod["spec"].get("serviceAccountName") == persona.account for pod in pods):
         return revoke
 
+    # There is no patch here that would carry this warning.
+    source = _source_of_binding(persona.cluster, grant)
+    warning = (
+        f"{source} would revert a direct change, so edit the binding or its role there; "
+        if source
+        else ""
+    )
+
     if only_reads and [ref.kind for ref in grant] == ["ClusterRoleBinding", "ServiceAccount"]:
         binding, account = grant
         return (
-            f"configure the pods of {account} to use only their own namespace, and bind the account there with a "
-            f"RoleBinding. Then remove only this account from {binding}. Pods that need the whole cluster belong in "
-            "a platform namespace"
+            f"{warning}configure the pods of {account} to use only their own namespace, and bind the account there "
+            f"with a RoleBinding. Then remove only this account from {binding}. Pods that need the whole cluster "
+            "belong in a platform namespace"
         )
 
     return (
-        f"whoever can create a pod in {persona.namespace} has the permissions of {persona.account}. If its workload "
-        f"needs them, install it in a platform namespace, or accept this. Otherwise {revoke}"
+        f"{warning}whoever can create a pod in {persona.namespace} has the permissions of {persona.account}. If its "
+        f"workload needs them, install it in a platform namespace, or accept this. Otherwise {revoke}"
     )
+
+
+def _source_of_binding(cluster: Cluster, grant: Sequence[ObjectRef]) -> str:
+    """Returns what manages the binding of a grant, such as a Helm release. Empty if nothing does, or it is unknown."""
+    for ref in grant:
+        if ref.kind.endswith("RoleBinding"):
+            with suppress(RequestError):
+                for binding in cluster.snapshot.current(API_VERSION, ref.kind, ref.namespace):
+                    if name_of(binding) == ref.name:
+                        return managed_by(binding)
+    return ""
 
 
 @check(

@@ -655,15 +655,40 @@ def test_the_remedy_warns_of_pods_that_run_as_the_account(runs_as):
     assert ("platform namespace" in finding.remedy) is (runs_as == "ci-deployer")
 
 
-def test_the_remedy_for_a_reader_keeps_the_other_subjects_of_its_cluster_role_binding():
-    pod = {"spec": {"serviceAccountName": "ci-deployer"}}
+def remedy_for_running_account(*, only_reads, **metadata):
+    objects = {
+        "Pod": [{"spec": {"serviceAccountName": "ci-deployer"}}],
+        "ClusterRoleBinding": [
+            {
+                "apiVersion": "rbac.authorization.k8s.io/v1",
+                "kind": "ClusterRoleBinding",
+                "metadata": {"name": "readers", **metadata},
+            }
+        ],
+    }
     persona = Mock(account="ci-deployer", namespace="acme")
-    persona.cluster.snapshot.current.return_value = [pod]
+    persona.cluster.snapshot.current = lambda _, kind, *__: objects[kind]
     grant = [
         ObjectRef("ClusterRoleBinding", "readers"),
         ObjectRef("ServiceAccount", "ci-deployer", "acme"),
     ]
+    return access_matrix._remedy(persona, "", grant, only_reads=only_reads)
 
-    remedy = access_matrix._remedy(persona, "", grant, only_reads=True)
+
+def test_the_remedy_for_a_reader_keeps_the_other_subjects_of_its_cluster_role_binding():
+    remedy = remedy_for_running_account(only_reads=True)
 
     assert "only this account from ClusterRoleBinding readers" in remedy
+
+
+@pytest.mark.parametrize("only_reads", [True, False])
+def test_the_remedy_names_the_release_that_would_restore_the_binding(only_reads):
+    labels = {"app.kubernetes.io/managed-by": "Helm"}
+    annotations = {"meta.helm.sh/release-name": "ci", "meta.helm.sh/release-namespace": "acme"}
+
+    remedy = remedy_for_running_account(
+        only_reads=only_reads, labels=labels, annotations=annotations
+    )
+
+    assert "Helm release acme/ci" in remedy
+    assert "revert" not in remedy_for_running_account(only_reads=only_reads)
