@@ -129,9 +129,17 @@ class _Schedule:
 
         obstacle = self._obstacle
         if not (obstacle or self.backend.has_pod_config):
-            port = self.backend.port(self._default_address(snapshot))
-            obstacle = denied_upload(self.objects, answer, {"k8upjob": "true"}, port)
+            obstacle = self._denied_upload(answer, snapshot)
         return obstacle.applied_to(answer) if obstacle else answer
+
+    def _denied_upload(self, answer: Coverage, snapshot: Object | None) -> Obstacle | None:
+        port = self.backend.port(self._default_address(snapshot))
+        denial = denied_upload(self.objects, answer, {"k8upjob": "true"}, port)
+        if denial is None:
+            return None
+
+        remedy = f"{denial.remedy}. They also need the API server, where they create the Snapshots"
+        return replace(denial, remedy=remedy)
 
     def _default_address(self, snapshot: Object | None) -> str:
         """Returns the address of a backend that names none."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -12,9 +12,13 @@ from pytest_k8sha.clusters.kube.listing.data_keys import cached_keys
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.disaster_recovery.backup.coverage.hosts import is_ip_address
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import Coverage, State, Survives
 from pytest_k8sha.rules.tenancy.network.calls.decisions import Decisions
-from pytest_k8sha.rules.tenancy.network.calls.findings import judge_configured_calls
+from pytest_k8sha.rules.tenancy.network.calls.findings import (
+    has_own_resolver,
+    judge_configured_calls,
+)
 from pytest_k8sha.rules.tenancy.network.calls.network import NO_ADDRESS, Network
 from pytest_k8sha.rules.tenancy.network.endpoints import Pod
 from pytest_k8sha.rules.tenancy.network.rules import Rules
@@ -144,11 +148,31 @@ def _denied_connections(
     ports = [edge.port for edge in job.connections.uploads if not parts_of(edge.target)[0]]
     if job.connections.bucket:
         ports.append(443)
+    if not ports:
+        return
+
+    # The lookups of its other addresses are among the configured calls.
+    needs_dns = bool(job.connections.bucket) and not has_own_resolver(job.settings.pod)
     for pod in network.pods_of(job.name)[:1]:
-        if ports and all(Decisions(network).denies_outside(pod, port) for port in ports):
-            store = job.store.description
-            remedy = f"add an egress rule that lets the pods of {job.name} reach {store}"
-            yield Obstacle(f"no egress rule lets it reach {store}", remedy)
+        denied = _denied_peers(network, pod, job.store.description, ports, needs_dns=needs_dns)
+        if denied:
+            remedy = f"add egress rules that let the pods of {job.name} reach {denied}"
+            yield Obstacle(f"no egress rule lets it reach {denied}", remedy)
+
+
+def _denied_peers(
+    network: Network, pod: Pod, store: str, ports: Sequence[int], *, needs_dns: bool
+) -> str:
+    """Names what a pod needs for an upload to a store outside, and certainly cannot reach. Empty if nothing."""
+    decisions = Decisions(network)
+    denied = []
+    if all(decisions.denies_outside(pod, port) for port in ports):
+        denied.append(f"{store} on port {ports[0]}" if ports[0] else store)
+
+    denial = decisions.of_lookups(pod) if needs_dns else None
+    if denial and not denial.doubt:
+        denied.append(f"the cluster DNS on UDP and TCP port {denial.endpoint.port}")
+    return ", and ".join(denied)
 
 
 def denied_upload(
@@ -175,20 +199,21 @@ def denied_upload(
             "spec": {},
             "status": {"podIP": NO_ADDRESS},
         }
-        if not Decisions(network).denies_outside(
-            Pod.of(template, network.namespaces[namespace]), port
-        ):
-            return None
+        pod = Pod.of(template, network.namespaces[namespace])
+        store = answer.store.description
+        denied = _denied_peers(network, pod, store, [port], needs_dns=not is_ip_address(store))
     except K8shaError as error:
         return Obstacle(f"its network policies are not known: {error}", is_certain=False)
 
-    store = answer.store.description
+    if not denied:
+        return None
+
     selector = ",".join(f"{key}={value}" for key, value in labels.items())
-    remedy = f"add an egress rule that lets the pods with {selector} reach {store} on port {port}"
+    remedy = f"add egress rules that let the pods with {selector} reach {denied}"
 
     # After a success under the same policies, there may be a proxy, or nothing enforces them.
     is_certain = max(created) > answer.last_success
-    return Obstacle(f"no egress rule lets its pods reach {store}", remedy, is_certain=is_certain)
+    return Obstacle(f"no egress rule lets its pods reach {denied}", remedy, is_certain=is_certain)
 
 
 def _network(objects: ClusterObjects) -> Network:

@@ -298,6 +298,23 @@ def test_a_recent_success_does_not_count_if_the_job_cannot_work(case):
     assert findings["db"].code == "backup-blocked"
 
 
+@pytest.mark.parametrize(
+    ("ports", "dns_policy", "is_blocked"),
+    [
+        ([{"port": 443}], "ClusterFirst", True),
+        ([{"port": 443}], "Default", False),
+        ([{"port": 443}, {"port": 53, "protocol": "UDP"}], "ClusterFirst", False),
+    ],
+)
+def test_an_upload_to_a_bucket_needs_dns(ports, dns_policy, is_blocked):
+    copy = job("aws s3 sync /mnt/db s3://dumps/db", mounted("db"))
+    copy["spec"]["jobTemplate"]["spec"]["template"]["spec"]["dnsPolicy"] = dns_policy
+
+    _, findings = result_of(*DB, copy, policy("backup", "Egress", {"ports": ports}))
+
+    assert findings["db"].code == ("backup-blocked" if is_blocked else "")
+
+
 def test_a_secret_that_cannot_be_listed_is_not_missing():
     _, findings = result_of(*DB, WITH_SECRET, forbidden=["Secret"])
     assert findings["db"].is_passed

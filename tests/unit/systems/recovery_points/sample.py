@@ -93,6 +93,7 @@ def best_answer(tools, objects, data=None, forbidden=()):
     return min(answers, key=lambda answer: answer.state)
 
 
-def egress_policy(port, age):
-    spec = {"podSelector": {}, "policyTypes": ["Egress"], "egress": [{"ports": [{"port": port}]}]}
+def egress_policy(ports, age):
+    allowed = [{"port": port, "protocol": "UDP" if port == 53 else "TCP"} for port in ports]
+    spec = {"podSelector": {}, "policyTypes": ["Egress"], "egress": [{"ports": allowed}]}
     return make("networking.k8s.io/v1/NetworkPolicy", spec=spec, age=age)

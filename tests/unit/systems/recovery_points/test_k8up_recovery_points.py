@@ -157,11 +157,17 @@ def test_only_a_successful_restore_of_this_data_is_shown(snapshot_id, reason, ex
 
 
 @pytest.mark.parametrize(
-    ("port", "age", "state"),
-    [(53, 60, State.BLOCKED), (53, YEAR, State.UNKNOWN), (443, 60, State.COVERED)],
+    ("ports", "age", "state"),
+    [
+        ([53], 60, State.BLOCKED),
+        ([53], YEAR, State.UNKNOWN),
+        ([443], 60, State.BLOCKED),
+        ([443], YEAR, State.UNKNOWN),
+        ([53, 443], 60, State.COVERED),
+    ],
 )
-def test_a_policy_that_is_newer_than_the_last_success_can_block_the_upload(port, age, state):
-    assert answer([*GOOD, egress_policy(port, age)]).state is state
+def test_a_policy_that_is_newer_than_the_last_success_can_block_the_upload(ports, age, state):
+    assert answer([*GOOD, egress_policy(ports, age)]).state is state
 
 
 def test_a_schedule_without_a_spec_needs_no_secret():

@@ -163,11 +163,23 @@ def test_a_recreated_claim_is_not_in_the_last_copy():
 
 
 @pytest.mark.parametrize(
-    ("port", "age", "state"),
-    [(53, 60, State.BLOCKED), (53, YEAR, State.UNKNOWN), (443, 60, State.COVERED)],
+    ("ports", "age", "state"),
+    [
+        ([53], 60, State.BLOCKED),
+        ([53], YEAR, State.UNKNOWN),
+        ([443], 60, State.BLOCKED),
+        ([443], YEAR, State.UNKNOWN),
+        ([53, 443], 60, State.COVERED),
+    ],
 )
-def test_a_policy_that_is_newer_than_the_last_success_can_block_the_upload(port, age, state):
-    assert answer([source(), repository(), egress_policy(port, age)]).state is state
+def test_a_policy_that_is_newer_than_the_last_success_can_block_the_upload(ports, age, state):
+    assert answer([source(), repository(), egress_policy(ports, age)]).state is state
+
+
+def test_a_mover_needs_no_dns_for_an_ip_address():
+    store = repository("s3:https://198.51.100.7/backups/data")
+
+    assert answer([source(), store, egress_policy([443], 60)]).state is State.COVERED
 
 
 @pytest.mark.parametrize(("name", "state"), [("disks", State.COVERED), ("gone", State.BLOCKED)])

@@ -21,6 +21,7 @@ from pytest_k8sha.rules.workloads.results import uncertain
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.graph import DependencyMap
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.rules.tenancy.network.calls.network import Network
     from pytest_k8sha.rules.tenancy.network.endpoints import Pod
 
@@ -101,9 +102,13 @@ def _lookups(
 
         pods = network.pods_of(caller)
         spec = network.spec_of(caller) if pods else {}
-        has_own_resolver = spec.get("dnsPolicy") in {"None", "Default"} or spec.get("hostAliases")
-        if pods and not has_own_resolver:
+        if pods and not has_own_resolver(spec):
             yield Call(caller, _DNS, f"the caller must look up {target}", (), pods)
+
+
+def has_own_resolver(pod_spec: Object) -> bool:
+    """Whether a pod may resolve names without the cluster DNS."""
+    return pod_spec.get("dnsPolicy") in {"None", "Default"} or bool(pod_spec.get("hostAliases"))
 
 
 def _restricted(denial: Denial) -> Pod:
