@@ -18,6 +18,7 @@ from pytest_k8sha.disaster_recovery.backup.coverage.recency import Recency, rece
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
     OUTSIDE,
     RECENT,
+    THEN_BACK_UP,
     BackupTool,
     Coverage,
     State,
@@ -124,9 +125,8 @@ class _Source:
             saved_by=f"VolSync {self.name}",
             last_success=self._recovery_point(),
             store=self.destination.store,
+            then_back_up=self._then_back_up,
         )
-        if value_at(self.obj, "spec.trigger.schedule"):
-            answer = replace(answer, then_back_up=_THEN_COPY)
 
         if self.is_paused:
             remedy = f"set spec.paused of {self.name} to false"
@@ -193,17 +193,23 @@ class _Source:
                 f"it shares its restic repository with {sharing[0].name}, so each deletes snapshots of the other, and "
                 "the newest one may be of the other claim"
             )
-            return Obstacle(
-                problem,
-                "give each ReplicationSource a Secret with its own path in RESTIC_REPOSITORY",
-            )
+            remedy = "give each ReplicationSource a Secret with its own path in RESTIC_REPOSITORY"
+            return Obstacle(problem, f"{remedy}; {self._then_back_up}")
         return self._missing_snapshot_class() or self.objects.shared(_stopped_operator)
 
     @property
+    def _then_back_up(self) -> str:
+        return _THEN_COPY if value_at(self.obj, "spec.trigger.schedule") else THEN_BACK_UP
+
+    @property
     def _repository_remedy(self) -> str:
-        return (
+        remedy = (
             f"set spec.restic.repository of {self.name} to a Secret for a repository in {OUTSIDE}"
         )
+        if not value_at(self.obj, "spec.restic.copyMethod"):
+            # The field has no default, and no copy starts without it.
+            remedy += ", and set spec.restic.copyMethod"
+        return remedy
 
     def _missing_snapshot_class(self) -> Obstacle | None:
         movers = [value for value in self.obj["spec"].values() if isinstance(value, dict)]

@@ -140,7 +140,18 @@ def test_two_claims_cannot_share_a_repository():
         repository(name="second"),
         make("v1/PersistentVolumeClaim", "logs"),
     ]
-    assert answer(objects).state is State.BLOCKED
+    result = answer(objects)
+
+    assert result.state is State.BLOCKED
+    assert result.remedy.endswith(result.then_back_up)  # the new repository is empty
+
+
+@pytest.mark.parametrize("mover", [{}, {"copyMethod": "Direct"}])
+def test_a_new_restic_mover_needs_a_copy_method(mover):
+    result = answer([source(mover={"restic": mover})])
+
+    assert result.state is State.BLOCKED
+    assert ("copyMethod" in result.remedy) is (not mover)
 
 
 def test_the_remedy_for_a_store_names_the_trigger_that_must_not_stay():
