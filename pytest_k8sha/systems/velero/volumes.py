@@ -5,18 +5,22 @@ The object store has ``BACKUP-volumeinfo.json.gz``, a list with an entry for eac
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.commands import command
 from pytest_k8sha.core.finding import Subject
+from pytest_k8sha.core.kubernetes.containers import volume_mounts
+from pytest_k8sha.core.kubernetes.storage import claims_of
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.backup import helper_pod
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.disaster_recovery.backup.volumes import file_digests
-from pytest_k8sha.extension import Cause, Impact, K8shaError, NotEvaluated, check
+from pytest_k8sha.extension import Cause, Impact, K8shaError, NotEvaluated, check, value_at
 from pytest_k8sha.suites.restore.controls import BACKUP
 from pytest_k8sha.systems.velero import expected
+from pytest_k8sha.systems.velero.volume_methods import file_backup_limit
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Judge
@@ -56,6 +60,7 @@ def judge_volume_data(judge: Judge, stored: Stored, plan: VeleroPlan) -> None:
     if expected.control_namespaces(judge, stored, plan) and not claims:
         raise NotEvaluated(f"no claim of the backup {stored.name} has a volume")
 
+    mounted = set(_mounted_claims(stored))
     for key in claims:
         if not stored.has_volume_info:
             judge.inconclusive(
@@ -65,11 +70,49 @@ def judge_volume_data(judge: Judge, stored: Stored, plan: VeleroPlan) -> None:
             )
             continue
 
-        remedy = (
-            "set defaultVolumesToFsBackup, or snapshotMoveData for CSI snapshots, in the Schedule; both need the node "
-            "agent. Make sure that no resource policy or annotation skips the volume, and then create a new backup"
-        )
+        step = _next_step(stored, key, is_mounted=key in mounted)
+        remedy = f"{step}; then create a new backup"
         _report(judge, key, *_best_result(_entries(stored, key)), remedy, "volume-data-not-saved")
+
+
+def _next_step(stored: Stored, key: Key, *, is_mounted: bool) -> str:
+    """Says what has to change before a backup can save the data of a claim."""
+    if any(_methods(stored, key)):
+        describe = command("velero backup describe {} --details", stored.name)
+        return f"correct the errors that `{describe}` shows"
+
+    volume = _volume_of(stored, key)
+    limit = file_backup_limit(volume) if volume else ""
+    if limit and value_at(volume, "spec.csi.driver"):
+        return f"use CSI snapshots with snapshotMoveData, and not File System Backup, which skips {limit}"
+    if limit:
+        return f"move the data to a CSI or local volume with a file system, because File System Backup skips {limit}"
+
+    steps = []
+    if not stored.spec.get("defaultVolumesToFsBackup"):
+        steps.append(
+            "set defaultVolumesToFsBackup, or snapshotMoveData for CSI snapshots, in the Schedule"
+        )
+    if not is_mounted:
+        steps.append(
+            "for File System Backup, the backup must include a running pod that mounts the claim in spec.containers"
+        )
+    steps.append(
+        "make sure that the node agent runs on each node, and that no resource policy or annotation skips the volume"
+    )
+    return "; ".join(steps)
+
+
+def _mounted_claims(stored: Stored) -> Iterator[Key]:
+    """Yields the claims that File System Backup can read through a pod of the backup."""
+    for key, pod in stored.objects.items():
+        if key.qualified != "Pod" or value_at(pod, "status.phase") != "Running":
+            continue
+
+        mounted = {mount["name"] for mount in volume_mounts(pod["spec"]["containers"])}
+        volumes = [each for each in pod["spec"].get("volumes") or () if each["name"] in mounted]
+        for name in claims_of({**pod, "spec": {"volumes": volumes}}):
+            yield Key("", "PersistentVolumeClaim", key.namespace, name)
 
 
 def on_disks(stored: Stored) -> list[Key]:
@@ -174,8 +217,7 @@ def _tree(cluster: Cluster, key: Key, plan: VeleroPlan) -> file_digests.Tree:
 def _gets_new_volume(stored: Stored, key: Key) -> bool:
     """Whether a restore creates a new volume for a claim. It does for copied data, and for unsaved data whose volume is
     deleted with its claim."""
-    volume_name = stored.objects[key]["spec"]["volumeName"]
-    volume = stored.objects.get(Key("", "PersistentVolume", "", volume_name)) or {}
+    volume = _volume_of(stored, key)
     deleted_with_claim = (volume.get("spec") or {}).get("persistentVolumeReclaimPolicy") == "Delete"
     with_new_volume = {FILES, SNAPSHOT}
     if deleted_with_claim:
@@ -183,6 +225,12 @@ def _gets_new_volume(stored: Stored, key: Key) -> bool:
 
     methods = _methods(stored, key)
     return bool(methods) and methods <= with_new_volume
+
+
+def _volume_of(stored: Stored, key: Key) -> dict[str, Any]:
+    """Returns the PersistentVolume of a claim. Empty if the backup lacks it."""
+    name = stored.objects[key]["spec"]["volumeName"]
+    return stored.objects.get(Key("", "PersistentVolume", "", name)) or {}
 
 
 def _claims(stored: Stored) -> list[Key]:

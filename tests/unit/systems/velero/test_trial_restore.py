@@ -236,6 +236,56 @@ def test_a_skipped_volume_needs_a_new_backup() -> None:
     assert failure.remedy.endswith("create a new backup")
 
 
+def pod_of_claim(phase: str = "Running", containers: str = "containers") -> dict[str, Any]:
+    container = {"name": "db", "volumeMounts": [{"name": "data", "mountPath": "/db"}]}
+    volume = {"name": "data", "persistentVolumeClaim": {"claimName": "mysql-0"}}
+    return {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {"name": "mysql-0", "namespace": "shop"},
+        "spec": {"containers": [{"name": "idle"}], containers: [container], "volumes": [volume]},
+        "status": {"phase": phase},
+    }
+
+
+def volume_of_claim(**spec: Any) -> dict[str, Any]:
+    metadata = {"name": "pvc-1"}
+    return {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec}
+
+
+@pytest.mark.parametrize(
+    ("objects", "method", "causes"),
+    [
+        ([pod_of_claim()], "", {"resource policy"}),
+        ([], "", {"spec.containers", "resource policy"}),
+        ([pod_of_claim("Succeeded")], "", {"spec.containers", "resource policy"}),
+        ([pod_of_claim(containers="initContainers")], "", {"spec.containers", "resource policy"}),
+        ([pod_of_claim(), volume_of_claim(hostPath={"path": "/db"})], "", {"hostPath"}),
+        ([volume_of_claim(volumeMode="Block", csi={"driver": "a"})], "", {"snapshotMoveData"}),
+        ([pod_of_claim()], "PodVolumeBackup", {"backup describe b"}),
+    ],
+)
+def test_the_remedy_names_what_keeps_file_system_backup_from_a_volume(objects, method, causes):
+    """Velero completes the backup in most of these cases, and another one would lack the volume again."""
+    claim = {**CLAIM, "spec": {"volumeName": "pvc-1"}}
+    backup = stored(claim, *objects, spec={"defaultVolumesToFsBackup": True})
+    entry = {"backupMethod": method, "result": "failed"}
+    backup.volumes = [{"pvcNamespace": "shop", "pvcName": "mysql-0", **entry}]
+    judge = Judge()
+
+    volumes.judge_volume_data(judge, backup, wanted(namespaces=["shop"]))
+
+    (failure,) = [finding for finding in judge.findings if finding.is_failed]
+    known = {
+        "resource policy",
+        "spec.containers",
+        "hostPath",
+        "snapshotMoveData",
+        "backup describe b",
+    }
+    assert {cause for cause in known if cause in failure.remedy} == causes
+
+
 def test_whose_disks_a_trial_leaves_alone() -> None:
     """Only a volume whose data a restore copies may come back beside the application: of any other it could be the very
     disk, which would then go with the scratch namespace."""
