@@ -226,7 +226,8 @@ def check_coverage(
     success counts for the new settings: if that Job or Backup is deleted or redacted, if you remove a
     variable, or if you change a volume, a ConfigMap, a Secret, the address in an ObjectStore, or the
     store of another tool, such as a BackupStorageLocation of Velero. The same applies if you change
-    the `sourcePVC` of VolSync.
+    the `sourcePVC` of VolSync, or remove the label `velero.io/exclude-from-backup` from a claim or
+    its volume.
 
     A store is inside the cluster if it is a Service with pods, the address of a node, pod or load
     balancer, the host of an Ingress or route, a claim on a disk, a `hostPath` or an `emptyDir`. It

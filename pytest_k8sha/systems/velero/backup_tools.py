@@ -161,6 +161,7 @@ def _omission(objects: ClusterObjects, claim: Claim, schedules: Sequence[_Schedu
         if schedule.excludes(namespace):
             reason += f"; {schedule.name} excludes it"
             remedy = f"change spec.template.excludedNamespaces of {schedule.name} so that it does not match {namespace}"
+            remedy += f"; {THEN_BACK_UP}"
             return Coverage(claim, State.EXCLUDED, reason, remedy, store=schedule.store_for(claim))
 
     # Of the Schedules that work, one with a missing namespace may be the one that was meant.
@@ -253,7 +254,8 @@ class _Schedule:
             claim,
             state,
             f"{self.name} {reason}",
-            remedy,
+            # Until the next Backup, the last one lacks the data, or has failed.
+            f"{remedy}; {THEN_BACK_UP}" if remedy else "",
             self.obj,
             reported_as=(self.obj, last_success.OVERDUE),
             caused_by=self._stale_selector if is_meant and state is State.NOT_SELECTED else None,

@@ -39,6 +39,9 @@ _DISKS = {
 _INSTALL_AGENT = (
     "install Velero's node agent (--use-node-agent, or deployNodeAgent: true in its Helm chart)"
 )
+_DUMP_OR_MOVE = (
+    f"dump the data to {OUTSIDE} with a CronJob, or move it to a CSI volume with a file system"
+)
 
 
 class Method(NamedTuple):
@@ -117,7 +120,7 @@ class VolumeMethods:
         """Judges File System Backup, which reads the volume through one of these pods."""
         limit = file_backup_limit(volume)
         if limit:
-            remedy = f"{limit} needs another method: dump the data to {OUTSIDE}, or move it to a CSI volume"
+            remedy = f"{limit} needs another method: {_DUMP_OR_MOVE}"
             return Method(State.NO_DATA, f"uses File System Backup, which skips {limit}", remedy)
         if not self.velero.has_node_agent:
             reason = "uses File System Backup, but Velero has no node agent"
@@ -127,6 +130,8 @@ class VolumeMethods:
         if pods and not included:
             reason = "uses File System Backup, but leaves out the pods that mount the volume"
             remedy = f"make the resources and label selectors of {self.name} include the pods"
+            if all(labels_of(pod).get(LEFT_OUT) == "true" for pod in pods):
+                remedy = f"remove the label {LEFT_OUT} from the pod template"
             return Method(State.NO_DATA, reason, remedy)
 
         running = [pod for pod in included if value_at(pod, "status.phase") == "Running"]
@@ -137,7 +142,9 @@ class VolumeMethods:
             return Method(State.UNKNOWN, reason)
         if not any(_is_mounted(pod, claim) for pod in running):
             reason = "uses File System Backup, which skips a volume that no container mounts"
-            remedy = "mount the volume in one of spec.containers; Velero ignores native sidecars"
+            remedy = (
+                "mount the volume in one of spec.containers, because Velero ignores native sidecars"
+            )
             return Method(State.NO_DATA, reason, remedy)
         if not any(pod["spec"].get("nodeName") in self.velero.agent_nodes for pod in running):
             reason = "uses File System Backup, but the node of the pod has no node agent"
@@ -197,6 +204,8 @@ class VolumeMethods:
         if self._excludes_volumes():
             reason = "leaves out PersistentVolumes, and so takes no snapshots of them"
             remedy = f"make the resource filters of {self.name} include persistentvolumes"
+            if self.template.get("includeClusterResources") is False:  # it overrides the filters
+                remedy = f"remove spec.template.includeClusterResources from {self.name}"
             return Method(State.NO_DATA, reason, remedy)
 
         locations = self.velero.snapshot_locations
@@ -248,13 +257,17 @@ class VolumeMethods:
             return Method(State.EXCLUDED, reason, remedy)
         if not claim.pods:
             reason = f"{why}, and File System Backup needs a pod that mounts the volume"
-            remedy = f"use CSI snapshots and snapshotMoveData in {self.name}, or delete the claim if it is not needed"
+            if value_at(volume, "spec.csi.driver"):
+                step = f"use CSI snapshots and snapshotMoveData in {self.name}"
+            else:
+                step = "run a pod that mounts the claim, for File System Backup"
+            remedy = f"{step}, or delete the claim if it is not needed"
             return Method(State.NO_DATA, reason, remedy)
 
         limit = file_backup_limit(volume)
         if limit:
-            remedy = f"dump the data to {OUTSIDE} with a CronJob, or move it to a CSI volume with a file system"
-            return Method(State.NO_DATA, f"{why}, and File System Backup skips {limit}", remedy)
+            reason = f"{why}, and File System Backup skips {limit}"
+            return Method(State.NO_DATA, reason, _DUMP_OR_MOVE)
 
         reason = f"{why}, and no pod names the volume in the annotation {OPT_IN}"
         return Method(State.NO_DATA, reason, self._use_files(claim))

@@ -6,8 +6,9 @@ from functools import partial
 import pytest
 
 from pytest_k8sha.clusters.providers.twin.redaction import redact
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import State, Survives
+from pytest_k8sha.disaster_recovery.backup.coverage.tools import THEN_BACK_UP, State, Survives
 from pytest_k8sha.systems.velero.backup_tools import BACKUP_TOOLS
+from pytest_k8sha.systems.velero.template import LEFT_OUT
 from tests.unit.rules.lint.test_stateful import findings
 from tests.unit.rules.workloads.test_health import HOUR, ago, make
 from tests.unit.systems.recovery_points.sample import (
@@ -302,3 +303,51 @@ def test_a_backup_from_before_a_correction_counts_only_if_it_selected_the_claim(
 
     assert result.state is state
     assert bool(result.last_success) is (state is State.COVERED)
+
+
+@pytest.mark.parametrize(
+    ("mistake", "phase"),
+    [
+        ({"excludedResources": ["pods"]}, "Completed"),
+        ({"excludedResources": ["persistentvolumeclaims"]}, "Completed"),
+        ({"storageLocation": "gone"}, "FailedValidation"),
+    ],
+)
+def test_a_corrected_schedule_fails_until_the_backup_that_its_remedy_asks_for(mistake, phase):
+    others = [*installation(), files_of("logs")]
+    wrong, earlier = scheduled(FILES | mistake, phase=phase)
+    corrected, later = scheduled(FILES)
+
+    assert answer([*others, wrong, earlier]).remedy.endswith(THEN_BACK_UP)
+    assert answer([*others, corrected, earlier]).state > State.UNKNOWN
+    assert answer([*others, corrected, later, files_of("data")]).state is State.COVERED
+
+
+def test_no_change_of_the_schedule_includes_a_pod_with_the_label_that_excludes_it():
+    data = claim()
+    data.pods[0]["metadata"]["labels"] = {LEFT_OUT: "true"}
+
+    result = answer([*installation(), *scheduled(FILES)], data)
+
+    assert result.state is State.NO_DATA
+    assert LEFT_OUT in result.remedy
+
+
+@pytest.mark.parametrize(("driver", "can_snapshot"), [(UNITY, True), (None, False)])
+def test_csi_snapshots_are_advised_only_for_a_csi_volume(driver, can_snapshot):
+    data = claim(driver=driver)
+    data.pods.clear()
+
+    result = answer([*installation(), *scheduled(FILES)], data)
+
+    assert result.state is State.NO_DATA
+    assert ("snapshotMoveData" in result.remedy) is can_snapshot
+
+
+def test_no_resource_filter_includes_volumes_while_cluster_resources_are_off():
+    template = {"includeClusterResources": False, "includedResources": ["*"]}
+
+    result = answer([*installation(), *scheduled(template)])
+
+    assert result.state is State.NO_DATA
+    assert "includeClusterResources" in result.remedy
