@@ -24,6 +24,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup import plan
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.suites.restore.coverage import check_coverage
 from pytest_k8sha.systems.s3.bucket import opened
 from pytest_k8sha.systems.velero import SYSTEM as VELERO_SYSTEM
 from pytest_k8sha.systems.velero import archive, server, trial_restore
@@ -460,6 +461,79 @@ class TestVolumes:
         result = velero.ask(tmp_path, VOLUME_CHECK, backup="cellar", namespaces=["cellar", "vault"])
 
         assert result.verdict is Verdict.INCONCLUSIVE, result.reason
+
+
+def back_up_schedule(velero, schedule):
+    """Like ``velero backup create --from-schedule``."""
+    name = schedule["metadata"]["name"]
+    labels = {"velero.io/schedule-name": name}
+    status = velero.back_up(nonce(name), labels, **schedule["spec"]["template"])
+    assert status["phase"] == "Completed", status
+    return status
+
+
+def coverage_of(velero, namespace, folder):
+    judge = Judge()
+    cluster = Cluster(velero.cluster.state, LocalProvider(), run=velero.cluster.run, private=folder)
+    check_coverage(cluster, [namespace], judge, plan.RestorePlan())
+    return {finding.object.name: finding.verdict for finding in judge.findings}
+
+
+def labelled_application(name):
+    """Returns a workload in the namespace pantry, with its own claim on an EBS volume."""
+    with aws_client("ec2", os.environ["AWS_ENDPOINT_URL_EC2"]) as ec2:
+        disk = ec2.create_volume(AvailabilityZone=f"{s3.REGION}a", Size=1)["VolumeId"]
+
+    text = CELLAR.replace("cellar", "pantry").replace("wine", name)
+    _, volume, claim = [manifests.fill(obj, {"volume": disk}) for obj in yaml.safe_load_all(text)]
+    claim["metadata"]["labels"] = {"shelf": name}
+
+    workload = restore_objects.workload(name, claims=[name])
+    workload["metadata"]["namespace"] = "pantry"
+    return [volume, claim, workload]
+
+
+@pytest.fixture
+def pantry(velero):
+    """The applications jam and tea. The server runs beside the cluster, so a Deployment stands for it."""
+    namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "pantry"}}
+    stand_in = restore_objects.workload("velero")
+    stand_in["metadata"]["namespace"] = "velero"
+    stand_in["spec"]["template"]["spec"]["containers"][0]["name"] = "velero"
+    objects = [namespace, stand_in, *labelled_application("jam"), *labelled_application("tea")]
+
+    with temporary_objects(velero.cluster, objects):
+        for name in ("jam", "tea"):
+            velero.cluster.wait(f"pvc/{name}", ".status.phase=Bound", namespace="pantry")
+        yield
+
+
+@pytest.mark.usefixtures("pantry")
+def test_a_corrected_selector_covers_a_claim_only_after_the_next_backup(velero, tmp_path):
+    """A Backup only counts its snapshots, and the earlier one has that of the other claim."""
+
+    def selecting(*shelves):
+        selectors = [{"matchLabels": {"shelf": shelf}} for shelf in shelves]
+        template = {"includedNamespaces": ["pantry"], "orLabelSelectors": selectors}
+        return nightly_schedule("shelves", template)
+
+    stale, corrected = selecting("jam"), selecting("jam", "tea")
+    try:
+        velero.apply([stale])
+        assert back_up_schedule(velero, stale)["volumeSnapshotsCompleted"] == 1
+        before = coverage_of(velero, "pantry", tmp_path)
+
+        velero.apply([corrected])
+        after_correction = coverage_of(velero, "pantry", tmp_path)
+
+        assert back_up_schedule(velero, corrected)["volumeSnapshotsCompleted"] == 2
+        after_backup = coverage_of(velero, "pantry", tmp_path)
+    finally:
+        delete_objects(velero.cluster, [stale])
+
+    assert before == {"jam": Verdict.PASSED, "tea": Verdict.FAILED}
+    assert after_correction == {"jam": Verdict.PASSED, "tea": Verdict.NOT_EVALUATED}
+    assert after_backup == {"jam": Verdict.PASSED, "tea": Verdict.PASSED}
 
 
 def resource_policy(action):
