@@ -87,7 +87,9 @@ StatefulSet.apps:
   - at: spec.replicas
     runs: '^(\S*/)?(cp-|kubernetes-)?zookeeper[:@ ]'
     effect: ZooKeeper needs a majority
-    remedy: add one replica, and add it to the list of servers of every member in the same change
+    remedy: >-
+      add one replica, and add it to the list of servers of every member in the same change. Plan for a short
+      outage: a member with the old list can stop serving until it restarts
 StatefulSet.apps Deployment.apps:
   quorums:
   - at: spec.replicas

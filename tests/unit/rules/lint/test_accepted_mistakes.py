@@ -219,6 +219,14 @@ def test_a_new_replica_of_etcd_is_registered_as_a_member(remedies, replicas):
     assert "--initial-cluster-state=existing" in remedy
 
 
+def test_a_new_replica_of_zookeeper_needs_a_restart_of_the_others(remedies):
+    """A member with the old list does not follow the new one if that becomes the leader."""
+    (remedy,) = remedies("LNT-118", workload("zookeeper:3.8.0", 2))
+
+    assert "list of servers" in remedy
+    assert "until it restarts" in remedy
+
+
 def published(*names):
     annotations = {f"external-dns.alpha.kubernetes.io/{name}": "a.example.com" for name in names}
     return {
