@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -13,7 +14,7 @@ from pytest_k8sha.core.kubernetes.owners import controller, deployment_of
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.model import Impact, ObjectRef
 from pytest_k8sha.faults.probes.cluster_health import managed_control_plane
-from pytest_k8sha.rules.workloads import managers
+from pytest_k8sha.rules.workloads import managers, remedies
 from pytest_k8sha.rules.workloads.namespaces import is_managed
 
 if TYPE_CHECKING:
@@ -64,6 +65,10 @@ class ManagedObjects:
             operator = self._operator_of(obj)
             if operator:
                 return managers.with_manager(finding, operator, is_setting=False)
+
+            # A patch has this warning already.
+            if not finding.fix and self._edits_pod_template(finding):
+                return replace(finding, remedy=remedies.for_deployed(obj, finding.remedy))
         return finding
 
     def _operator_of(self, obj: Object) -> ObjectManager | None:
@@ -82,6 +87,10 @@ class ManagedObjects:
 
         is_custom = finding.object is not None and _is_custom(finding.object)
         return is_custom and finding.location.field.startswith(("spec", "metadata"))
+
+    def _edits_pod_template(self, finding: Finding) -> bool:
+        is_in_template = finding.location.field.startswith("spec.template.")
+        return is_in_template and self._is_about_setting(finding)
 
     def _colocated_pods(self, ref: ObjectRef, finding: Finding) -> list[Object]:
         if ref.kind != "Deployment" or not finding.code.startswith(managers.COLOCATED):

@@ -8,8 +8,9 @@ from dataclasses import replace
 from functools import wraps
 from typing import TYPE_CHECKING, Concatenate, ParamSpec
 
+from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.finding import Finding, Location
-from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.owners import controller, owner_of
 from pytest_k8sha.rules.workloads import managers, operators
 from pytest_k8sha.rules.workloads.scaling import scale_to_zero
 
@@ -69,6 +70,17 @@ def for_object(obj: Object, remedy: str) -> str:
     if not owner:
         return remedy
     return f"change {owner.get('kind')} {owner.get('name')}, from which this {obj.get('kind')} is generated: {remedy}"
+
+
+def for_deployed(obj: Object, remedy: str) -> str:
+    """Adds to a remedy that edits a live object which Helm release or GitOps source would revert the edit."""
+    change = changes.patch(obj, {})
+    if not (remedy and change.managed_by) or controller(obj):
+        return remedy
+    return (
+        f"{remedy.rstrip('.')}. {change.managed_by} manages {change.kind} {change.name} "
+        "and would revert a direct change: make it there"
+    )
 
 
 def for_autoscaler(scaler: Object, remedy: str) -> str:

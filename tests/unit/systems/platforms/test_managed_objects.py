@@ -108,6 +108,18 @@ def test_a_users_workload_keeps_its_remedy_and_patch():
     )
 
 
+def test_a_remedy_without_a_patch_names_the_helm_release_that_would_revert_it():
+    field = "spec.template.spec.topologySpreadConstraints"
+    of_helm = deployment(**release("edge"))
+
+    def remedy(obj, **details):
+        return adapted("AVL-SPR-001", obj, field=field, **details).remedy
+
+    assert remedy(of_helm).startswith("edit it. Helm release kube-system/edge ")
+    assert remedy(of_helm, fix=patch_of(of_helm)) == "edit it"
+    assert remedy(deployment()) == "edit it"
+
+
 def test_a_setting_that_users_can_change_stays_a_problem_and_says_where():
     finding = adapted("AVL-WRK-001", deployment(**release("rke2-coredns")))
 
