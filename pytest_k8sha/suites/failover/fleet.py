@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.identity import ClusterSubject
 from pytest_k8sha.clusters.identity import duplicates as find_duplicates
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.commands import command
 from pytest_k8sha.core.durations import HOUR
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.finding import Subject
@@ -159,7 +160,9 @@ def _repair(status: ClusterStatus) -> str:
     if_managed = "If a provider runs the control plane, contact its support"
 
     if failure.startswith("readyz: "):
-        return f"correct the error that the log of kube-apiserver shows for its check {name}. {if_managed}"
+        # ``/readyz?verbose`` withholds the reason, and the default log does not name the check.
+        reason = command("kubectl get --raw {}", f"/readyz/{name}")
+        return f"correct the error that `{reason}` shows. {if_managed}"
     if name in LEADERS:
         return f"{leaderless_remedy(name)}. {if_managed}"
     return (

@@ -227,4 +227,14 @@ def test_the_remedy_is_about_the_first_component_that_fails(
     (finding,) = judge.findings
     named = [name for name in ("kube-scheduler", "coredns", "etcd") if name in finding.remedy]
     assert named == [component]
-    assert "/readyz" not in finding.remedy
+    assert ("/readyz" in finding.remedy) is (component == "etcd")
+
+
+@pytest.mark.parametrize("name", ["etcd-readiness", "poststarthook/rbac/bootstrap-roles"])
+def test_a_failed_check_of_the_api_server_is_requested_alone(name: str) -> None:
+    """Only the path of a single check responds with the reason."""
+    judge = Judge(rule="r", remedy="m")
+
+    fleet.healthy(judge, Overview([make_status("east", failing=(f"readyz: {name}",))]))
+
+    assert f"`kubectl get --raw /readyz/{name}`" in judge.findings[0].remedy
