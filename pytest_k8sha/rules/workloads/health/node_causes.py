@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.commands import command
 from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.core.finding import RootCause
 from pytest_k8sha.core.grouping import grouped
@@ -86,7 +87,11 @@ def _of_overloaded_nodes(state: ClusterState, symptoms: Symptoms) -> dict[Identi
             f"Node {node} is overloaded: it runs {count} of {total} pods, {shortages[node]}, "
             f"and {restarting[node]} workloads keep restarting only there"
         )
-        cause = RootCause("node-overloaded", title, _remedy(running[node]), ObjectRef("Node", node))
+        remedy = _remedy(running[node])
+        if any(code == "evicted" for _, code in suspects[node]):
+            remedy += f". {_delete_evicted(node)}"
+
+        cause = RootCause("node-overloaded", title, remedy, ObjectRef("Node", node))
         causes |= dict.fromkeys(suspects[node], cause)
     return causes
 
@@ -128,6 +133,13 @@ def _remedy(pods: Sequence[Object]) -> str:
     if without_request:
         remedy += f" (no memory request: {without_request} of {len(pods)} pods)"
     return f"{remedy}; first add a node, unless the others have room"
+
+
+def _delete_evicted(node: str) -> str:
+    """Evicted pods are reported until they are deleted. The selector also matches the failed pods of Jobs."""
+    selector = f"spec.nodeName={node},status.phase=Failed"
+    failed = command("kubectl get pods -A --field-selector {}", selector)
+    return f"Then delete the evicted pods, which are among those that `{failed}` lists"
 
 
 def _node_name(obj: Object) -> str:

@@ -164,6 +164,11 @@ def _of_restarts(state: ClusterState, pod: Object, container: Object) -> Iterato
     if _blocks_rollout(state, pod):
         text += "; the rollout waits for this new pod"
 
+    # The other remedies change the pod template, which replaces the pod.
+    remedy = restart_remedy(pod, container, last, probe)
+    if not (lacks_memory or probe):
+        remedy = _with_replacement(pod, remedy)
+
     # The restarts themselves show that it has lasted.
     grace = 0.0 if is_frequent and state.age(pod, ended) < DAY else NEVER
     cause = "memory-near-limit" if lacks_memory else ""
@@ -173,11 +178,21 @@ def _of_restarts(state: ClusterState, pod: Object, container: Object) -> Iterato
         text,
         since=ended,
         grace=grace,
-        remedy=restart_remedy(pod, container, last, probe),
+        remedy=remedy,
         symptom_of=cause,
         is_explained=bool(probe),
         may_be_overload=not probe and _may_lack_node_resources(pod, container, last),
     )
+
+
+def _with_replacement(pod: Object, remedy: str) -> str:
+    """A pod that is repaired in place keeps its restart count, and is reported for another day."""
+    # Nothing replaces a pod without an owner, and deleting the mirror of a static pod does not restart it.
+    if owner_of(pod).get("kind") in {None, "Node"} or runs_to_completion(pod):
+        return f"{remedy}. The finding ends a day after the last restart"
+
+    delete = command("kubectl -n {} delete pod {}", namespace_of(pod), name_of(pod))
+    return f"{remedy}. If that does not replace the pod, wait a day or reset its restart count with `{delete}`"
 
 
 def _blocks_rollout(state: ClusterState, pod: Object) -> bool:

@@ -53,6 +53,32 @@ def test_restarts_on_a_node_that_has_evicted_pods_have_that_node_as_their_cause(
     assert causes(*NODES, *LOOPS, *evictions()) == dict.fromkeys("abc", "Node busy")
 
 
+@pytest.mark.parametrize(("age", "is_reported"), [(HOUR, True), (9 * DAY, False)])
+def test_the_remedy_of_a_node_deletes_the_evicted_pods_that_stay_reported(age, is_reported):
+    evicted = evictions(age)
+
+    (remedy,) = {f.caused_by.remedy for f in judged(*NODES, *LOOPS, *evicted) if f.caused_by}
+
+    assert bool(causes(*NODES, *evicted)) is is_reported
+    assert ("spec.nodeName=busy,status.phase=Failed" in remedy) is is_reported
+
+
+@pytest.mark.parametrize(
+    ("owner", "is_replaced"),
+    [("apps/v1/StatefulSet", True), ("v1/Node", False), ("batch/v1/Job", False), ("", False)],
+)
+def test_a_pod_that_was_repaired_in_place_is_deleted_only_if_it_is_replaced(owner, is_replaced):
+    pod = restarting("web", ran=2, ended=HOUR, exitCode=1)
+    pod["metadata"] = make("v1/Pod", "web-0", owner=make(owner) if owner else None)["metadata"]
+    pod["metadata"]["creationTimestamp"] = ago(2 * HOUR)
+    pod["spec"]["restartPolicy"] = "OnFailure" if "Job" in owner else "Always"
+
+    (finding,) = judged(pod)
+
+    assert finding.is_failed
+    assert ("delete pod web-0" in finding.remedy) is is_replaced
+
+
 def test_memory_pressure_and_the_restarts_on_its_node_have_one_cause():
     short = node("busy", "Ready/True MemoryPressure/True")
 
