@@ -90,6 +90,8 @@ def _of_overloaded_nodes(state: ClusterState, symptoms: Symptoms) -> dict[Identi
         remedy = _remedy(running[node])
         if any(code == "evicted" for _, code in suspects[node]):
             remedy += f". {_delete_evicted(node)}"
+        if any(subject.kind == "Node" for subject, _ in suspects[node]):
+            remedy += ". By default, the kubelet reports MemoryPressure for another 5 minutes"
 
         cause = RootCause("node-overloaded", title, remedy, ObjectRef("Node", node))
         causes |= dict.fromkeys(suspects[node], cause)

@@ -83,6 +83,7 @@ def test_memory_pressure_and_the_restarts_on_its_node_have_one_cause():
     short = node("busy", "Ready/True MemoryPressure/True")
 
     assert causes(short, *LOOPS) == dict.fromkeys([*"abc", "busy"], "Node busy")
+    assert all("5 minutes" in finding.caused_by.remedy for finding in judged(short, *LOOPS))
 
 
 @pytest.mark.parametrize(
