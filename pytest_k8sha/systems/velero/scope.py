@@ -16,6 +16,7 @@ from pytest_k8sha.disaster_recovery.backup.coverage.objects import (
 )
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import THEN_BACK_UP
 from pytest_k8sha.extension import Cause, Finding, NotEvaluated, check, labels_of, name_of
+from pytest_k8sha.rules.workloads.remedies import for_deployed
 from pytest_k8sha.suites.restore.controls import BACKUP
 from pytest_k8sha.systems.velero.installation import GROUP, Installation
 from pytest_k8sha.systems.velero.schedules import template_of
@@ -176,10 +177,11 @@ def _stale_selector(schedule: Object) -> RootCause:
     alternatives = template.get("orLabelSelectors")
     field = "orLabelSelectors" if alternatives else "labelSelector"
     labels = " or ".join(map(text, alternatives or [template.get("labelSelector")]))
+    remedy = f"set spec.template.{field} of {ref} to labels that the pods and claims have now; {THEN_BACK_UP}"
     return RootCause(
         SELECTS_NOTHING,
         f"{ref} backs up no data: it selects {labels}, which matches no pod or claim",
-        f"set spec.template.{field} of {ref} to labels that the pods and claims have now; {THEN_BACK_UP}",
+        for_deployed(schedule, remedy),
         ref,
     )
 
