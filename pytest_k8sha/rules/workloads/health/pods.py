@@ -188,7 +188,10 @@ def _of_restarts(state: ClusterState, pod: Object, container: Object) -> Iterato
 def _with_replacement(pod: Object, remedy: str) -> str:
     """A pod that is repaired in place keeps its restart count, and is reported for another day."""
     # Nothing replaces a pod without an owner, and deleting the mirror of a static pod does not restart it.
-    if owner_of(pod).get("kind") in {None, "Node"} or runs_to_completion(pod):
+    is_replaced = owner_of(pod).get("kind") not in {None, "Node"} and not runs_to_completion(pod)
+    # A deletion would also remove the data in an emptyDir, which restarts keep.
+    has_local_data = any("emptyDir" in volume for volume in value_at(pod, "spec.volumes") or ())
+    if has_local_data or not is_replaced:
         return f"{remedy}. The finding ends a day after the last restart"
 
     delete = command("kubectl -n {} delete pod {}", namespace_of(pod), name_of(pod))

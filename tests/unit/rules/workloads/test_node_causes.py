@@ -78,6 +78,9 @@ def test_a_pod_that_was_repaired_in_place_is_deleted_only_if_it_is_replaced(owne
     assert finding.is_failed
     assert ("delete pod web-0" in finding.remedy) is is_replaced
 
+    pod["spec"]["volumes"] = [{"name": "data", "emptyDir": {}}]
+    assert "delete pod" not in judged(pod)[0].remedy
+
 
 def test_memory_pressure_and_the_restarts_on_its_node_have_one_cause():
     short = node("busy", "Ready/True MemoryPressure/True")
