@@ -174,7 +174,8 @@ def _check_reachable(session: Session, opened: Fleet) -> None:
     for name in existing:
         if name not in answers:
             missing[name] = (
-                f"no response within {REACH:g} s; its credential plugin may be waiting for a login"
+                f"no response within {REACH:g} s; its control plane may be down, "
+                "or its credential plugin may be waiting for a login"
             )
     if not missing:
         return

@@ -126,7 +126,8 @@ def collect_status(clusters: Mapping[str, Cluster], timeout: float = TIMEOUT) ->
         )
         if answer is None:
             failure = (
-                f"no answer within {timeout:g} s; its credential plugin may be waiting for a login"
+                f"no answer within {timeout:g} s; its control plane may be down, "
+                "or its credential plugin may be waiting for a login"
             )
 
         statuses.append(
