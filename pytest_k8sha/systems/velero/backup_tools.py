@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from difflib import SequenceMatcher
@@ -12,6 +13,7 @@ from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
 from pytest_k8sha.core.finding import RootCause, ref_of
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.text import listed
+from pytest_k8sha.disaster_recovery.backup.coverage import claims as cluster_claims
 from pytest_k8sha.disaster_recovery.backup.coverage.objects import REDACTED, is_redacted
 from pytest_k8sha.disaster_recovery.backup.coverage.obstacles import missing_secret
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
@@ -72,11 +74,12 @@ def _coverage(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Cove
 def _answers(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Coverage]:
     namespaces = {name_of(obj): obj for obj in objects.list("", "Namespace")}
     installations: dict[str, Installation] = {}
+    all_claims = _AllClaims(objects, claims)
     schedules = []
     for obj in objects.list(GROUP, "Schedule"):
         home = obj["metadata"]["namespace"]
         velero = installations.setdefault(home, Installation(objects, home))
-        schedules.append(_Schedule(obj, velero, namespaces))
+        schedules.append(_Schedule(obj, velero, namespaces, all_claims))
 
     # What is known of a namespace as a whole is computed once, however many claims it has.
     names = {claim.namespace for claim in claims}
@@ -173,6 +176,7 @@ def _omission(objects: ClusterObjects, claim: Claim, schedules: Sequence[_Schedu
         remedy = f"add {namespace} to {NAMESPACES} of {schedule.name}"
         if schedule.is_failing:
             remedy = f"first repair {schedule.name}, whose backups do not complete; then {remedy}"
+            remedy += f"; {THEN_BACK_UP}"
         if schedule.missing:
             reason += f"; {schedule.name} {describe_missing(schedule.missing)}"
             remedy += f"; it {describe_missing(schedule.missing)}"
@@ -210,10 +214,39 @@ def _resembles(missing: str, namespace: str) -> bool:
     return SequenceMatcher(None, *differences).ratio() >= _SIMILAR
 
 
+class _AllClaims:
+    """The claims of the cluster. A Backup also counts the snapshots of those that this run does not judge."""
+
+    def __init__(self, objects: ClusterObjects, judged: Sequence[Claim]) -> None:
+        self._objects = objects
+        self._judged = grouped((claim.namespace, claim) for claim in judged)
+
+    @cached_property
+    def counts(self) -> Counter[str]:
+        """How many claims each namespace has."""
+        claims = self._objects.list("", "PersistentVolumeClaim")
+        return Counter(obj["metadata"]["namespace"] for obj in claims)
+
+    def in_namespace(self, namespace: str) -> Sequence[Claim]:
+        return self._judged.get(namespace) or self._others.get(namespace, ())
+
+    @cached_property
+    def _others(self) -> dict[str, list[Claim]]:
+        namespaces = self.counts.keys() - self._judged.keys()
+        try:
+            claims = cluster_claims.read(self._objects, namespaces)
+        except K8shaError:  # the judged claims alone can still show that snapshots are missing
+            return {}
+        return grouped((claim.namespace, claim) for claim in claims)
+
+
 class _Schedule:
     """One Schedule, and what its backups do with a claim."""
 
-    def __init__(self, obj: Object, velero: Installation, namespaces: dict[str, Object]) -> None:
+    def __init__(
+        self, obj: Object, velero: Installation, namespaces: dict[str, Object], claims: _AllClaims
+    ) -> None:
+        self._claims = claims
         self.obj = obj
         self.velero = velero
         self.namespaces = namespaces
@@ -261,7 +294,30 @@ class _Schedule:
             caused_by=self._stale_selector if is_meant and state is State.NOT_SELECTED else None,
         )
         recency = last_success.for_namespaces(self._recency, self._last_backup, [claim.namespace])
-        return self.evidence.applied_to(recency.applied_to(answer, self._repair), method)
+        answer = self.evidence.applied_to(recency.applied_to(answer, self._repair), method)
+        if (
+            answer.state is State.COVERED
+            and self._may_lack_snapshots
+            and self.evidence.relies_on_count(claim, method)
+        ):
+            return self.evidence.with_count(answer, self._expected_snapshots)
+        return answer
+
+    @cached_property
+    def _with_claims(self) -> list[str]:
+        """The included namespaces that have claims."""
+        return [name for name in self._claims.counts if self.may_include(name)]
+
+    @cached_property
+    def _may_lack_snapshots(self) -> bool:
+        """False if the last Backup has a snapshot for every claim, so that none has to be examined."""
+        existing = sum(self._claims.counts[name] for name in self._with_claims)
+        return 0 < self.evidence.snapshots < existing
+
+    @cached_property
+    def _expected_snapshots(self) -> int:
+        claims = (claim for name in self._with_claims for claim in self._claims.in_namespace(name))
+        return sum(self.evidence.relies_on_count(claim, self.method(claim)) for claim in claims)
 
     @cached_property
     def _stale_selector(self) -> RootCause | None:

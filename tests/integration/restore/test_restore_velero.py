@@ -6,8 +6,11 @@ running pods, so tests/kind/backups/test_velero.py covers them.
 
 import gzip
 import os
+import re
+import shlex
 import sys
 from contextlib import closing, contextmanager
+from datetime import timedelta
 from types import SimpleNamespace
 
 import pytest
@@ -16,12 +19,15 @@ import yaml
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
-from pytest_k8sha.core.kubernetes.objects import is_being_deleted
+from pytest_k8sha.clusters.providers.twin.placeholders import placeholder
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of
 from pytest_k8sha.core.model import Run, Verdict, nonce
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup import plan
+from pytest_k8sha.disaster_recovery.backup.coverage.tools import THEN_BACK_UP
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.restore.coverage import check_coverage
@@ -29,6 +35,7 @@ from pytest_k8sha.systems.s3.bucket import opened
 from pytest_k8sha.systems.velero import SYSTEM as VELERO_SYSTEM
 from pytest_k8sha.systems.velero import archive, server, trial_restore
 from pytest_k8sha.systems.velero.archive import API
+from pytest_k8sha.systems.velero.template import LEFT_OUT
 from tests import detection, restore_objects
 from tests.conftest import kept
 from tests.integration.helpers import s3, velero_rig
@@ -472,11 +479,20 @@ def back_up_schedule(velero, schedule):
     return status
 
 
-def coverage_of(velero, namespace, folder):
+def coverage_findings(velero, namespace, folder):
     judge = Judge()
     cluster = Cluster(velero.cluster.state, LocalProvider(), run=velero.cluster.run, private=folder)
     check_coverage(cluster, [namespace], judge, plan.RestorePlan())
-    return {finding.object.name: finding.verdict for finding in judge.findings}
+    return {finding.object.name: finding for finding in judge.findings}
+
+
+def coverage_of(velero, namespace, folder):
+    findings = coverage_findings(velero, namespace, folder)
+    return {name: finding.verdict for name, finding in findings.items()}
+
+
+def finding_of_tea(velero, folder):
+    return coverage_findings(velero, "pantry", folder)["tea"]
 
 
 def labelled_application(name):
@@ -493,7 +509,7 @@ def labelled_application(name):
     return [volume, claim, workload]
 
 
-@pytest.fixture
+@pytest.fixture(scope="class")
 def pantry(velero):
     """The applications jam and tea. The server runs beside the cluster, so a Deployment stands for it."""
     namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "pantry"}}
@@ -508,32 +524,173 @@ def pantry(velero):
         yield
 
 
-@pytest.mark.usefixtures("pantry")
-def test_a_corrected_selector_covers_a_claim_only_after_the_next_backup(velero, tmp_path):
-    """A Backup only counts its snapshots, and the earlier one has that of the other claim."""
-
-    def selecting(*shelves):
-        selectors = [{"matchLabels": {"shelf": shelf}} for shelf in shelves]
-        template = {"includedNamespaces": ["pantry"], "orLabelSelectors": selectors}
-        return nightly_schedule("shelves", template)
-
-    stale, corrected = selecting("jam"), selecting("jam", "tea")
+@contextmanager
+def scheduled(velero, **template):
+    schedule = nightly_schedule(nonce("pantry"), template)
     try:
-        velero.apply([stale])
-        assert back_up_schedule(velero, stale)["volumeSnapshotsCompleted"] == 1
-        before = coverage_of(velero, "pantry", tmp_path)
-
-        velero.apply([corrected])
-        after_correction = coverage_of(velero, "pantry", tmp_path)
-
-        assert back_up_schedule(velero, corrected)["volumeSnapshotsCompleted"] == 2
-        after_backup = coverage_of(velero, "pantry", tmp_path)
+        velero.apply([schedule])
+        yield schedule
     finally:
-        delete_objects(velero.cluster, [stale])
+        delete_objects(velero.cluster, [schedule])
 
-    assert before == {"jam": Verdict.PASSED, "tea": Verdict.FAILED}
-    assert after_correction == {"jam": Verdict.PASSED, "tea": Verdict.NOT_EVALUATED}
-    assert after_backup == {"jam": Verdict.PASSED, "tea": Verdict.PASSED}
+
+@contextmanager
+def paused(velero, name):
+    schedules = velero.cluster.resource(API, "Schedule")
+    schedules.patch(name, {"spec": {"paused": True}}, "velero")
+    try:
+        yield
+    finally:
+        schedules.patch(name, {"spec": {"paused": None}}, "velero")
+
+
+def patch_backup_status(velero, schedule, **status):
+    backups = velero.cluster.resource(API, "Backup")
+    for backup in backups.list("velero"):
+        if labels_of(backup).get("velero.io/schedule-name") == schedule["metadata"]["name"]:
+            backups.patch(backup["metadata"]["name"], {"status": status}, "velero")
+
+
+def run_last_command(velero, text):
+    """Runs the last command that a message quotes, and waits for its Backup."""
+    argv = shlex.split(re.findall(r"`([^`]+)`", text)[-1])
+    env = {**os.environ, "KUBECONFIG": str(velero.cluster.state.kubeconfig)}
+    processes.run([*argv, "--wait"], env=env, timeout=120)
+
+
+@pytest.mark.usefixtures("pantry")
+class TestCoverage:
+    def test_a_corrected_selector_covers_a_claim_only_after_the_next_backup(self, velero, tmp_path):
+        """A Backup only counts its snapshots, and the earlier one has that of the other claim."""
+
+        def selecting(*shelves):
+            selectors = [{"matchLabels": {"shelf": shelf}} for shelf in shelves]
+            template = {"includedNamespaces": ["pantry"], "orLabelSelectors": selectors}
+            return nightly_schedule("shelves", template)
+
+        stale, corrected = selecting("jam"), selecting("jam", "tea")
+        try:
+            velero.apply([stale])
+            assert back_up_schedule(velero, stale)["volumeSnapshotsCompleted"] == 1
+            before = coverage_of(velero, "pantry", tmp_path)
+
+            velero.apply([corrected])
+            after_correction = coverage_of(velero, "pantry", tmp_path)
+
+            assert back_up_schedule(velero, corrected)["volumeSnapshotsCompleted"] == 2
+            after_backup = coverage_of(velero, "pantry", tmp_path)
+        finally:
+            delete_objects(velero.cluster, [stale])
+
+        assert before == {"jam": Verdict.PASSED, "tea": Verdict.FAILED}
+        assert after_correction == {"jam": Verdict.PASSED, "tea": Verdict.NOT_EVALUATED}
+        assert after_backup == {"jam": Verdict.PASSED, "tea": Verdict.PASSED}
+
+    @pytest.mark.parametrize(
+        ("kind", "namespace"), [("PersistentVolumeClaim", "pantry"), ("PersistentVolume", "")]
+    )
+    def test_a_removed_exclusion_label_counts_only_after_the_next_backup(
+        self, velero, tmp_path, kind, namespace
+    ):
+        """The earlier Backup has one snapshot for two claims, and does not say of which."""
+
+        def set_label(value):
+            patch = {"metadata": {"labels": {LEFT_OUT: value}}}
+            velero.cluster.resource("v1", kind).patch("tea", patch, namespace)
+
+        set_label("true")
+        with scheduled(velero, includedNamespaces=["pantry"]) as schedule:
+            assert back_up_schedule(velero, schedule)["volumeSnapshotsCompleted"] == 1
+            before = coverage_of(velero, "pantry", tmp_path)
+
+            set_label(None)
+            after_correction = coverage_of(velero, "pantry", tmp_path)
+
+            assert back_up_schedule(velero, schedule)["volumeSnapshotsCompleted"] == 2
+            after_backup = coverage_of(velero, "pantry", tmp_path)
+
+        assert before == {"jam": Verdict.PASSED, "tea": Verdict.FAILED}
+        assert after_correction == {"jam": Verdict.NOT_EVALUATED, "tea": Verdict.NOT_EVALUATED}
+        assert after_backup == {"jam": Verdict.PASSED, "tea": Verdict.PASSED}
+
+    def test_the_count_includes_the_claims_of_namespaces_that_are_not_judged(
+        self, velero, tmp_path
+    ):
+        claims = velero.cluster.resource("v1", "PersistentVolumeClaim")
+        with scheduled(velero, includedNamespaces=["pantry", "cellar"]) as schedule:
+            claims.patch("tea", {"metadata": {"labels": {LEFT_OUT: "true"}}}, "pantry")
+            assert back_up_schedule(velero, schedule)["volumeSnapshotsCompleted"] == 2
+            claims.patch("tea", {"metadata": {"labels": {LEFT_OUT: None}}}, "pantry")
+
+            finding = finding_of_tea(velero, tmp_path)
+            assert finding.verdict is Verdict.NOT_EVALUATED
+            assert "only 2 of 3 volumes" in finding.seen
+
+            run_last_command(velero, finding.seen)
+            assert finding_of_tea(velero, tmp_path).verdict is Verdict.PASSED
+
+    def test_the_remedy_for_an_overdue_backup_works(self, velero, tmp_path):
+        with scheduled(velero, includedNamespaces=["pantry"]) as schedule:
+            back_up_schedule(velero, schedule)
+            old = f"{clock.wall() - timedelta(days=3):%Y-%m-%dT%H:%M:%SZ}"
+            patch_backup_status(velero, schedule, startTimestamp=old, completionTimestamp=old)
+
+            finding = finding_of_tea(velero, tmp_path)
+            assert (finding.verdict, finding.code) == (Verdict.FAILED, "backup-overdue")
+
+            run_last_command(velero, finding.remedy)
+            assert finding_of_tea(velero, tmp_path).verdict is Verdict.PASSED
+
+    def test_the_remedy_for_a_backup_without_items_works(self, velero, tmp_path):
+        """Velero omits a count of 0, so the test writes it."""
+        with scheduled(velero, includedNamespaces=["pantry"]) as schedule:
+            back_up_schedule(velero, schedule)
+            patch_backup_status(velero, schedule, progress={"itemsBackedUp": 0})
+
+            finding = finding_of_tea(velero, tmp_path)
+            assert finding.verdict is Verdict.FAILED
+            assert "0 items" in finding.seen
+
+            run_last_command(velero, finding.remedy)
+            assert finding_of_tea(velero, tmp_path).verdict is Verdict.PASSED
+
+    def test_the_remedy_that_first_repairs_a_schedule_works(self, velero, tmp_path):
+        schedules = velero.cluster.resource(API, "Schedule")
+        broken = {"includedNamespaces": ["cellar"], "volumeSnapshotLocations": ["missing"]}
+        with scheduled(velero, **broken) as schedule, paused(velero, "nightly"):
+            name = schedule["metadata"]["name"]
+            velero.back_up(nonce(name), {"velero.io/schedule-name": name}, **broken)
+            finding = finding_of_tea(velero, tmp_path)
+            assert finding.remedy.lower().startswith("first repair")
+
+            repaired = {"includedNamespaces": ["cellar", "pantry"], "volumeSnapshotLocations": None}
+            schedule = schedules.patch(name, {"spec": {"template": repaired}}, "velero")
+            assert finding_of_tea(velero, tmp_path).verdict is Verdict.FAILED
+
+            assert THEN_BACK_UP in finding.remedy
+            back_up_schedule(velero, schedule)
+            assert finding_of_tea(velero, tmp_path).verdict is Verdict.PASSED
+
+    def test_the_remedy_for_a_redacted_schedule_works(self, velero, tmp_path):
+        """The snapshots of earlier releases have placeholders for the namespaces."""
+        schedules = velero.cluster.resource(API, "Schedule")
+
+        def include(*namespaces):
+            patch = {"spec": {"template": {"includedNamespaces": namespaces}}}
+            return schedules.patch(schedule["metadata"]["name"], patch, "velero")
+
+        with scheduled(velero, includedNamespaces=["cellar"]) as schedule:
+            back_up_schedule(velero, schedule)
+            include(placeholder("cellar"))
+            finding = finding_of_tea(velero, tmp_path)
+            assert finding.verdict is Verdict.FAILED
+            assert "add pantry to" in finding.remedy.lower()
+
+            back_up_schedule(velero, include("cellar", "pantry"))
+            assert finding_of_tea(velero, tmp_path).verdict is Verdict.PASSED
+
+            include(placeholder("cellar"), placeholder("pantry"))
+            assert finding_of_tea(velero, tmp_path).verdict is Verdict.NOT_EVALUATED
 
 
 def resource_policy(action):

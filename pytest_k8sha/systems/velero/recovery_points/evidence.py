@@ -42,6 +42,7 @@ if TYPE_CHECKING:
 
 _RECORDS = {COPIES_FILES: "PodVolumeBackup", MOVES_SNAPSHOTS: "DataUpload"}
 """The methods that put the data into the storage location, and the kind that records each copy."""
+_COMPLETED = ("volumeSnapshotsCompleted", "csiVolumeSnapshotsCompleted")
 _SELECTION = ("included", "labelSelector", "orLabelSelectors", "snapshot", "defaultVolumes")
 
 
@@ -93,6 +94,45 @@ class BackupEvidence:
                 replace(answer, last_success=""), self._last, "snapshot", is_certain=is_certain
             )
         return answer
+
+    def relies_on_count(self, claim: Claim, method: Method) -> bool:
+        """Whether the last Backup should have a snapshot of a claim, which only its count of snapshots shows."""
+        last, choice = self._last, self._last_choice
+        if last is None or choice is None or claim.volume is None:
+            return False
+        if method.state is not State.COVERED or method in _RECORDS:
+            return False
+
+        if doubt_about(last, [claim.namespace]) or not choice.takes_claim(claim.obj, claim.pods):
+            return False
+        if any(is_newer(obj, last, recovery_point(last)) for obj in (claim.obj, claim.volume)):
+            return False
+        return key_of(last) not in self.objects.shared(VolumeCopies).backups_of(claim)
+
+    @cached_property
+    def snapshots(self) -> int:
+        """How many snapshots the last Backup counts. 0 if it has no count."""
+        status = value_at(self._last, "status") or {}
+        return sum(status.get(field) or 0 for field in _COMPLETED)
+
+    def with_count(self, answer: Coverage, expected: int) -> Coverage:
+        """Corrects the answer for one of the ``expected`` claims that rely on the count, if that is too low."""
+        if self._last is None or not 0 < self.snapshots < expected:
+            return answer
+
+        problem = (
+            f"its last Backup {name_of(self._last)} has snapshots of only {self.snapshots} of {expected} volumes, "
+            f"and does not say of which; create a new one with `{self._create_command}`"
+        )
+        return awaiting_next_backup(answer, problem)
+
+    @property
+    def _create_command(self) -> str:
+        return command(
+            "velero -n {} backup create --from-schedule {}",
+            self.velero.namespace,
+            name_of(self.schedule),
+        )
 
     @cached_property
     def next_location(self) -> Store:
@@ -175,11 +215,7 @@ class BackupEvidence:
             return Recency(problem).applied_to(answer, "")
 
         logs = command("velero -n {} backup logs {}", self.velero.namespace, name_of(backup))
-        create = command(
-            "velero -n {} backup create --from-schedule {}",
-            self.velero.namespace,
-            name_of(self.schedule),
-        )
+        create = self._create_command
         remedy = (
             f"read in `{logs}` why Velero skipped the volume, and correct that; then run `{create}`"
         )
@@ -229,7 +265,7 @@ def may_hold(objects: ClusterObjects, backup: Object, claim: Claim) -> bool:
 def lacks_snapshots(backup: Object) -> bool:
     """Whether the counts of a Backup show that it has no snapshot at all. Velero omits a count of 0."""
     status = backup["status"]
-    if status.get("volumeSnapshotsCompleted") or status.get("csiVolumeSnapshotsCompleted"):
+    if any(map(status.get, _COMPLETED)):
         return False
     if status["phase"] == "Completed" and status.get("csiVolumeSnapshotsAttempted"):
         return "csiVolumeSnapshotsCompleted" in status
