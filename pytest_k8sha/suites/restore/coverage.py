@@ -207,6 +207,8 @@ def check_coverage(
 
     A CronJob does not count if it lacks a Service, claim, ConfigMap, service account or Secret, or if
     a network policy keeps it from its database or store. Secrets are checked if they can be listed.
+    An admin network policy counts for a store outside only if it denies `0.0.0.0/0`, and no earlier
+    rule allows a network or domain name on that port. For VolSync and K8up, it does not count.
 
     Nor does a CronJob count if it dumps only the schema, leaves the dump in its container, or only
     lists, downloads, prunes or makes a dry run. If it also runs an unknown program, copies only a part of
@@ -226,8 +228,12 @@ def check_coverage(
     success counts for the new settings: if that Job or Backup is deleted or redacted, if you remove a
     variable, or if you change a volume, a ConfigMap, a Secret, the address in an ObjectStore, or the
     store of another tool, such as a BackupStorageLocation of Velero. The same applies if you change
-    the `sourcePVC` of VolSync, or remove the label `velero.io/exclude-from-backup` from a claim or
-    its volume.
+    the `sourcePVC` of VolSync.
+
+    A Velero Backup does not say which volumes its snapshots are of. If it counts fewer snapshots
+    than there are claims that rely on them, all of these claims are skipped until the next Backup.
+    This happens after you remove the label `velero.io/exclude-from-backup` from a claim or its
+    volume. The snapshot of a claim that was deleted or excluded since can hide a missing one.
 
     A store is inside the cluster if it is a Service with pods, the address of a node, pod or load
     balancer, the host of an Ingress or route, a claim on a disk, a `hostPath` or an `emptyDir`. It

@@ -154,6 +154,12 @@ def _denied_connections(
     # The lookups of its other addresses are among the configured calls.
     needs_dns = bool(job.connections.bucket) and not has_own_resolver(job.settings.pod)
     for pod in network.pods_of(job.name)[:1]:
+        policies = [Decisions(network).admin_denial_of_outside(pod, port) for port in ports]
+        if all(policies):
+            store = f"{job.store.description} on port {ports[0]}"
+            remedy = f"in {policies[0]}, allow the pods of {job.name} to reach {store}, before the rule that denies it"
+            yield Obstacle(f"{policies[0]} keeps it from {store}", remedy)
+
         denied = _denied_peers(network, pod, job.store.description, ports, needs_dns=needs_dns)
         if denied:
             remedy = f"add egress rules that let the pods of {job.name} reach {denied}"

@@ -13,11 +13,12 @@ from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.rules.tenancy.network import evaluate, unevaluated
 from pytest_k8sha.rules.tenancy.network.addons import NETWORK_ADDONS
 from pytest_k8sha.rules.tenancy.network.calls.network import NO_ADDRESS, Endpoint
-from pytest_k8sha.rules.tenancy.network.endpoints import UDP, NamedPort, Namespace, Pod
+from pytest_k8sha.rules.tenancy.network.endpoints import TCP, UDP, NamedPort, Namespace, Pod
 from pytest_k8sha.rules.tenancy.network.resolvers import Connection
 from pytest_k8sha.rules.workloads.custom_kinds import controller_labels
 
 if TYPE_CHECKING:
+    from pytest_k8sha.rules.tenancy.network.admin import Action, AdminPolicy
     from pytest_k8sha.rules.tenancy.network.calls.declared import Call
     from pytest_k8sha.rules.tenancy.network.calls.network import Network
     from pytest_k8sha.rules.tenancy.network.policy import Direction, IPBlock, Peer, Policy, Rule
@@ -99,6 +100,25 @@ class Decisions:
         else:
             rules = [rule for policy in policies for rule in policy.rules("Egress")]
         return all(rule.peers and not any(peer.ip_block for peer in rule.peers) for rule in rules)
+
+    def admin_denial_of_outside(self, pod: Pod, port: int) -> AdminPolicy | None:
+        """Returns the cluster-wide policy that certainly denies a pod all outside addresses on a TCP port."""
+        others = self._network.rules.unevaluated_in(pod.namespace, "Egress")
+        if pod.host_network or not port or any(each.can_allow for each in others):
+            return None
+
+        is_isolated = bool(self._network.isolating(pod, "Egress"))
+        deciding = []
+        for policy in self._network.rules.admin:
+            action = _action_for_outside(policy, pod, port)
+            if action and not (policy.baseline and is_isolated):
+                deciding.append(
+                    (policy.baseline, policy.spec.priority or 0, action == "Deny", policy)
+                )
+
+        # Policies of the same priority have no order, so one that does not deny comes first.
+        first = min(deciding, key=lambda entry: entry[:3], default=None)
+        return first[3] if first and first[2] else None
 
     def _may_be_resolver(self, peer: Peer) -> bool:
         if peer.ip_block or "node-local" in str(peer.pod_selector):  # a cache on the node
@@ -206,6 +226,25 @@ class Decisions:
             return False
         # In manifests, ``default`` may stand for a namespace that is chosen later.
         return name == "default" or peer.namespace_selector.keys != {NAMESPACE_NAME}
+
+
+def _action_for_outside(policy: AdminPolicy, pod: Pod, port: int) -> Action | None:
+    """Returns the action of the first rule that denies all outside addresses, or may let a pod reach one."""
+    selector = policy.spec.subject.pod_selector_in(pod.namespace)
+    if selector is None or not selector.matches(pod.labels):
+        return None
+
+    for rule in policy.spec.egress:
+        numbers = filter(None, (entry.numbers for entry in rule.ports or ()))
+        if rule.ports and not any(n.protocol == TCP and n.start <= port <= n.end for n in numbers):
+            continue
+
+        if rule.action == "Deny":
+            if any("0.0.0.0/0" in (peer.networks or ()) for peer in rule.peers):
+                return rule.action
+        elif any(peer.networks or peer.domain_names for peer in rule.peers):
+            return rule.action
+    return None
 
 
 def _weakest(denials: Sequence[Denial]) -> Denial | None:
