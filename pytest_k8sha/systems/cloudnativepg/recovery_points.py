@@ -50,6 +50,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.extension import Object
 
 _REPAIR = "correct what the status of the Cluster's Backups or the operator's log reports, and create a Backup"
+_THEN_BACK_UP = "then create a Backup"
 _SKIP_ARCHIVING = "cnpg.io/skipWalArchiving"
 _CATALOG_DELAY = HOUR
 """The plugin reads its catalog every 30 minutes by default."""
@@ -93,7 +94,7 @@ class ScheduledBackup:
             )
 
         if self.obj["spec"].get("suspend"):
-            remedy = f"set spec.suspend of {self.name} to false"
+            remedy = f"set spec.suspend of {self.name} to false; {_THEN_BACK_UP}"
             return replace(
                 answer, state=State.INACTIVE, reason=f"{self.name} is suspended", remedy=remedy
             )
@@ -190,12 +191,14 @@ class ScheduledBackup:
     def _obstacle(self) -> Obstacle | None:
         if not can_back_up(self.database, self.obj):
             remedy = f"configure {OUTSIDE} for the Cluster, and set spec.method of {self.name} to its method"
+            remedy += f"; {_THEN_BACK_UP}"
             return Obstacle(f"the Cluster is not configured for the method {self.method}", remedy)
 
         missing = self._missing_object()
         if missing:
             return Obstacle(
-                f"{missing} does not exist", f"create {missing}, or correct the reference to it"
+                f"{missing} does not exist",
+                f"create {missing}, or correct the reference to it; {_THEN_BACK_UP}",
             )
 
         if self.skip_archiving == "enabled" and self._archive:

@@ -174,9 +174,10 @@ class VolumeMethods:
         classes = [obj for obj in all_classes if obj.get("driver") == driver]
         if not classes:
             reason = f"takes CSI snapshots, but the driver {driver} has no VolumeSnapshotClass"
+            agent = "" if self.velero.has_node_agent else ", which needs Velero's node agent"
             remedy = (
                 f"if {driver} supports snapshots, create a VolumeSnapshotClass for it with the label "
-                f"{SNAPSHOT_CLASS}=true, and use snapshotMoveData; otherwise {self._use_files(claim)}"
+                f"{SNAPSHOT_CLASS}=true, and use snapshotMoveData{agent}; otherwise {self._use_files(claim)}"
             )
             return Method(State.NO_DATA, reason, remedy)
 

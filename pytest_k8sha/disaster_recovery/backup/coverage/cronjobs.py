@@ -76,7 +76,7 @@ def _answers(objects: ClusterObjects, job: BackupJob) -> Iterator[Coverage]:
         reason = f"{job.name} may back it up (its settings do not show what it copies)"
         answers += [Coverage(claim, State.UNKNOWN, reason) for claim in possible]
 
-    remedy = f"read the events of {job.name} and the log of its last Job, and correct the cause"
+    remedy = f"read the events of {job.name} and the log of its last Job, and correct the cause; {THEN_BACK_UP}"
     doubt = ""
     if job.settings.has_hidden_steps and not job.connections.uploads:
         doubt = "The job's commands are not visible, so it may also upload them"
@@ -144,7 +144,7 @@ def _answer(claim: Claim, job: BackupJob, relation: str) -> Coverage:
     cronjob = job.obj
     name = job.name
     if cronjob["spec"].get("suspend"):
-        remedy = f"set spec.suspend of {name} to false"
+        remedy = f"set spec.suspend of {name} to false; {THEN_BACK_UP}"
         return Coverage(claim, State.INACTIVE, f"{name} is suspended", remedy, cronjob)
     if _CHECKS.search(name_of(cronjob)):
         return Coverage(claim, State.UNKNOWN, f"{name} {relation}, but may only check a backup")
