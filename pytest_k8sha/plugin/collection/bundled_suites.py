@@ -92,6 +92,14 @@ def runs_only_suites(config: pytest.Config) -> bool:
     return bool(paths) and all(path.is_relative_to(bundled("suites")) for path in paths)
 
 
+def runs_whole_suite(config: pytest.Config, suite: str) -> bool:
+    """Returns whether the arguments have all checks of a bundled suite, and no option deselects any."""
+    option = config.option
+    if option.keyword or option.markexpr or option.deselect:
+        return False
+    return any(bundled("suites", suite).is_relative_to(path) for path in _paths(config))
+
+
 def example_fleet_file(config: pytest.Config) -> Path:
     """Returns the fleet file on which the suites of this run pass."""
     # Only this suite needs three control-plane members, which slow down the others.

@@ -9,6 +9,7 @@ import pytest
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.runtime.unexpected_errors import describe_unexpected
+from pytest_k8sha.plugin.collection.bundled_suites import runs_only_suites, runs_whole_suite
 from pytest_k8sha.plugin.item_state import case_of
 from pytest_k8sha.whatif.selection import (
     DEFAULT_REHEARSALS,
@@ -36,6 +37,14 @@ class CopyLifecycle:
         """The clusters whose copy may start before its first scenario, and has not."""
         self._due = ""
         """The cluster whose copy starts after the running test."""
+        self._started: set[str] = set()
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_collection(self) -> None:
+        """Starts the copy of `k8sha check` before pytest imports the checks, which leaves the other cores idle."""
+        if self._is_check_of_one_cluster():
+            self.session.checks = True
+            self._try_start(self.session.names[0], only_if_settled=True)
 
     @pytest.hookimpl(trylast=True)
     def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
@@ -55,9 +64,8 @@ class CopyLifecycle:
 
     def pytest_collection_finish(self, session: pytest.Session) -> None:
         if self._may_start_early():
-            self._not_started = {
-                _cluster_of(item) for item in session.items if self._runs_scenarios(item)
-            }
+            needed = {_cluster_of(item) for item in session.items if self._runs_scenarios(item)}
+            self._not_started = needed - self._started
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_call(self, item: pytest.Item) -> None:
@@ -71,22 +79,25 @@ class CopyLifecycle:
     def pytest_runtest_logfinish(self) -> None:
         """Starts the copy between two tests, so that its requests count for neither."""
         name, self._due = self._due, ""
-        if not name:
-            return
+        if name:
+            self._try_start(name)
 
+    def _try_start(self, name: str, *, only_if_settled: bool = False) -> None:
         try:
-            self._start(self.session.cluster(name))
+            self._start(self.session.cluster(name), only_if_settled=only_if_settled)
         except (K8shaError, OSError):
             pass  # the checks that need the copy try again, and report the error
-        except Exception as error:  # noqa: BLE001 - an error in this hook would end the whole run
+        except Exception as error:  # noqa: BLE001 - an error in a hook would end the whole run
             cause = describe_unexpected(error)
             self.session.progress.warn(f"{name}: the copy did not start in the background: {cause}")
 
-    def _start(self, cluster: Cluster) -> None:
+    def _start(self, cluster: Cluster, *, only_if_settled: bool) -> None:
         # As during a check, a request that fails by chance must not leave a resource out of the copy.
         cluster.retries.enabled = True
         try:
-            self.session.copies.start(cluster)
+            if not only_if_settled or _is_settled(cluster):
+                self.session.copies.start(cluster)
+                self._started.add(cluster.name)
         finally:
             cluster.retries.enabled = False
             cluster.retries.repeated = 0
@@ -94,6 +105,17 @@ class CopyLifecycle:
     # After `Signals` has begun to hold signals, and before `End` removes the run's folder.
     def pytest_sessionfinish(self) -> None:
         self.session.copies.close()
+
+    def _is_check_of_one_cluster(self) -> bool:
+        """Whether the options alone show that the run rehearses losses, on all of one existing cluster."""
+        session = self.session
+        if session.role != "main" or session.dry or not self._may_start_early():
+            return False
+        if session.options.filtered or session.options.namespaces:
+            return False
+        if [order.provider for order in session.spec.clusters.values()] != ["context"]:
+            return False
+        return runs_only_suites(session.config) and runs_whole_suite(session.config, "availability")
 
     def _may_start_early(self) -> bool:
         """Whether the order of the tests changes no result, and this process runs all tests of its clusters."""
@@ -113,6 +135,13 @@ class CopyLifecycle:
         if case.spec.id == _SELECTED_SCENARIOS:
             return bool(self._whatif.lost_nodes or self._whatif.drain)
         return case.spec.id in DEFAULT_REHEARSALS
+
+
+def _is_settled(cluster: Cluster) -> bool:
+    """Whether all new workloads have their pods. Otherwise the first check waits for them, and then the copy starts."""
+    from pytest_k8sha.rules.workloads import inventory, starting
+
+    return not any(starting.unsettled(inventory.read(cluster)))
 
 
 def _sends_dry_runs(item: pytest.Item) -> bool:
