@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.finding import Subject
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.conditions import condition, is_observed
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.owners import owner_of
@@ -25,6 +26,7 @@ from pytest_k8sha.whatif.outcomes import Blocker, Cause, Scenario, ScenarioOutco
 from pytest_k8sha.whatif.pod_watch import TIMEOUT
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.errors import ApiError
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.whatif.placement import Pod
     from pytest_k8sha.whatif.replicas import Replica, Source
@@ -95,7 +97,7 @@ class Drain:
 
             protected = [replica for replica in remaining if self._budgets[replica]]
             current = self._current_budgets(protected)
-            refused = [replica for replica in protected if not self._evict(replica)]
+            refused = self._evict(protected)
             if len(refused) == len(remaining):
                 # The status may have been read before the controller saw an earlier deletion of pods.
                 if self._allows_disruption(refused, current) and not settled.passed:
@@ -177,23 +179,31 @@ class Drain:
         if earlier is None or earlier.handled:
             self._blockers[blocker.subject] = blocker
 
-    def _evict(self, replica: Replica) -> bool:
-        """Evicts a pod. Returns False if a budget refuses, and raises any other error."""
-        budget = self._budgets[replica][0]
-        if subject(budget) in self._scenario.counted_budgets:
-            is_allowed = self._disruptions_left(budget) > 0
-            if is_allowed:
-                self._placement.delete([replica])
-            return is_allowed
+    def _evict(self, replicas: list[Replica]) -> list[Replica]:
+        """Evicts pods. Returns those that a budget refuses, and raises any other error."""
+        by_budget = grouped((subject(self._budgets[replica][0]), replica) for replica in replicas)
+        counted = self._scenario.counted_budgets
 
-        error = self._placement.evict(replica)
-        if (
-            error
-            and "disruption budget" not in error.message
-            and "PodDisruptionBudget" not in error.message
-        ):
-            raise error
-        return error is None
+        # Only the evictions of one budget depend on each other.
+        requested = [group for name, group in by_budget.items() if name not in counted]
+        errors = self._placement.evict_all(requested)
+
+        refused = []
+        for replica in replicas:
+            if replica in errors:
+                is_refused = _is_refusal(errors[replica])
+            else:
+                is_refused = not self._evict_counted(replica)
+            if is_refused:
+                refused.append(replica)
+        return refused
+
+    def _evict_counted(self, replica: Replica) -> bool:
+        """Deletes a pod if its counted budget allows that."""
+        is_allowed = self._disruptions_left(self._budgets[replica][0]) > 0
+        if is_allowed:
+            self._placement.delete([replica])
+        return is_allowed
 
     def _await_status(self, budget: Object) -> Object:
         """Returns the budget, once its status reflects the current pods."""
@@ -308,6 +318,15 @@ def autoscaler_blockers(source: Source, scenario: Scenario) -> list[Blocker]:
             blocker = Blocker(owner, replica.node, cause, unless, handled, refused=refused)
             blockers.setdefault((owner, handled), blocker)
     return list(blockers.values())
+
+
+def _is_refusal(error: ApiError | None) -> bool:
+    """Whether a budget has refused an eviction. Raises any other error."""
+    if error is None:
+        return False
+    if "disruption budget" in error.message or "PodDisruptionBudget" in error.message:
+        return True
+    raise error
 
 
 def _sync_error(budget: Object) -> str:

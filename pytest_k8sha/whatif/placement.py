@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import itertools
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.errors import ApiError, Inconclusive
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.whatif.replicas import Replica, Source
 
+_PARALLEL_EVICTIONS = 4
 _MARKER = "k8sha-marker"
 
 
@@ -139,6 +141,25 @@ class Placement:
 
     def evict(self, replica: Replica) -> ApiError | None:
         """Evicts the pod of a replica. Returns the error if the eviction API refuses."""
+        return self.evict_all([[replica]])[replica]
+
+    def evict_all(self, groups: Iterable[Sequence[Replica]]) -> dict[Replica, ApiError | None]:
+        """Like `evict` for several groups at the same time. The pods of one group are evicted in their order."""
+
+        def evict_group(group: Sequence[Replica]) -> dict[Replica, ApiError | None]:
+            return {replica: self._request_eviction(replica) for replica in group}
+
+        errors: dict[Replica, ApiError | None] = {}
+        with ThreadPoolExecutor(_PARALLEL_EVICTIONS) as pool:
+            for errors_of_group in pool.map(evict_group, groups):
+                errors |= errors_of_group
+
+        for replica, error in errors.items():
+            if error is None:
+                self._forget(replica)
+        return errors
+
+    def _request_eviction(self, replica: Replica) -> ApiError | None:
         name = self.pods[replica].name
         body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
         try:
@@ -147,8 +168,6 @@ class Placement:
             )
         except ApiError as error:
             return error
-
-        self._forget(replica)
         return None
 
     def schedule(self, manifests: Mapping[Replica, Object]) -> dict[Replica, str]:
