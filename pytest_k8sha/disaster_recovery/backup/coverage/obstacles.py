@@ -153,24 +153,24 @@ def _denied_connections(
 
     # The lookups of its other addresses are among the configured calls.
     needs_dns = bool(job.connections.bucket) and not has_own_resolver(job.settings.pod)
+    decisions = Decisions(network)
     for pod in network.pods_of(job.name)[:1]:
-        policies = [Decisions(network).admin_denial_of_outside(pod, port) for port in ports]
+        policies = [decisions.admin_denial_of_outside(pod, port) for port in ports]
         if all(policies):
             store = f"{job.store.description} on port {ports[0]}"
             remedy = f"in {policies[0]}, allow the pods of {job.name} to reach {store}, before the rule that denies it"
             yield Obstacle(f"{policies[0]} keeps it from {store}", remedy)
 
-        denied = _denied_peers(network, pod, job.store.description, ports, needs_dns=needs_dns)
+        denied = _denied_peers(decisions, pod, job.store.description, ports, needs_dns=needs_dns)
         if denied:
             remedy = f"add egress rules that let the pods of {job.name} reach {denied}"
             yield Obstacle(f"no egress rule lets it reach {denied}", remedy)
 
 
 def _denied_peers(
-    network: Network, pod: Pod, store: str, ports: Sequence[int], *, needs_dns: bool
+    decisions: Decisions, pod: Pod, store: str, ports: Sequence[int], *, needs_dns: bool
 ) -> str:
     """Names what a pod needs for an upload to a store outside, and certainly cannot reach. Empty if nothing."""
-    decisions = Decisions(network)
     denied = []
     if all(decisions.denies_outside(pod, port) for port in ports):
         denied.append(f"{store} on port {ports[0]}" if ports[0] else store)
@@ -207,7 +207,9 @@ def denied_upload(
         }
         pod = Pod.of(template, network.namespaces[namespace])
         store = answer.store.description
-        denied = _denied_peers(network, pod, store, [port], needs_dns=not is_ip_address(store))
+        denied = _denied_peers(
+            Decisions(network), pod, store, [port], needs_dns=not is_ip_address(store)
+        )
     except K8shaError as error:
         return Obstacle(f"its network policies are not known: {error}", is_certain=False)
 

@@ -197,3 +197,40 @@ def test_a_new_endpoint_counts_only_after_a_backup_to_it(endpoint, has_new_backu
 
     assert result.state is (State.COVERED if has_new_backup else State.UNKNOWN)
     assert bool(result.last_success) is has_new_backup
+
+
+def with_new_backup(objects, server_name):
+    """Returns the objects after "create a Backup", once the plugin has read its catalog again."""
+    store = object_store()
+    store["status"]["serverRecoveryWindow"] = {server_name: {"lastSuccessfulBackupTime": ago(60)}}
+    created = backup(age=60, serverName=server_name)
+    return [*(obj for obj in objects if obj["kind"] != "ObjectStore"), store, created]
+
+
+@pytest.mark.parametrize(
+    ("objects", "server_name"),
+    [
+        pytest.param([database(), schedule(), backup()], "db", id="no-object-store"),
+        pytest.param(
+            [database(plugins=[plugin(serverName="db-2")]), object_store(), schedule(), backup()],
+            "db-2",
+            id="renamed",
+        ),
+        pytest.param(
+            [database(), object_store({"lastSuccessfulBackupTime": ago(90 * HOUR)}), schedule()],
+            "db",
+            id="overdue",
+        ),
+        pytest.param(
+            [database(), object_store({}), schedule(age=HOUR), backup(phase="failed")],
+            "db",
+            id="only-failed",
+        ),
+    ],
+)
+def test_the_backup_that_a_remedy_asks_for_ends_the_finding(objects, server_name):
+    before = answer(objects)
+    assert before.state in {State.BLOCKED, State.INACTIVE}
+    assert "create a Backup" in before.remedy
+
+    assert answer(with_new_backup(objects, server_name)).state is State.COVERED
