@@ -17,6 +17,8 @@ from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.kubernetes.well_known_labels import CONTROL_PLANE
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.backup.coverage.recovery_points import TABLE as RECOVERY_POINTS
+from pytest_k8sha.disaster_recovery.backup.plan import RestorePlan
 from pytest_k8sha.disaster_recovery.databases import faults
 from pytest_k8sha.disaster_recovery.databases.failover_verdict import TABLE
 from pytest_k8sha.disaster_recovery.databases.operators import primary_of
@@ -25,6 +27,7 @@ from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.suites.availability.stateful import database_leader_loss
+from pytest_k8sha.suites.restore.coverage import check_coverage
 from pytest_k8sha.systems.cloudnativepg import SYSTEM
 from pytest_k8sha.systems.cloudnativepg.checks import GROUP, check_backups
 from tests import third_party
@@ -264,3 +267,37 @@ class TestBackups:
         would block the Backups of other Clusters for that long."""
         text = self.await_codes(cluster, "refused", {"wal-archiving-fails", "no-scheduled-backup"})
         assert "ContinuousArchiving" in text
+
+    @staticmethod
+    def await_recovery_point(cluster: Cluster, *, has_backup: bool) -> dict[str, Any]:
+        """Waits until the table of RST-COV-001 has, or lacks, a last success for the Cluster `archived`."""
+
+        def row() -> dict[str, Any]:
+            judge = Judge(rule="RST-COV-001")
+            cluster.snapshot.forget()
+            check_coverage(cluster, [str(ARCHIVE.name)], judge, RestorePlan())
+            (found,) = [r for r in judge.tables[RECOVERY_POINTS] if "archived" in r["claims"]]
+            assert bool(found["last_success"]) is has_backup, found
+            assert Verdict.PASSED not in {finding.verdict for finding in judge.findings}
+            return found
+
+        return eventually(row, what="the recovery point is current", timeout=180, interval=3)
+
+    def test_a_new_server_name_has_no_recovery_point_until_its_first_backup(
+        self, cluster: Cluster
+    ) -> None:
+        """The MinIO runs in the cluster, so no backup passes."""
+        namespace = str(ARCHIVE.name)
+        self.schedule_backups(cluster, "archived")
+        assert self.await_recovery_point(cluster, has_backup=True)["survives"] == "volume"
+
+        renamed = {"spec": {"backup": {"barmanObjectStore": {"serverName": "archived-2"}}}}
+        cluster.resource(API, "Cluster").patch("archived", renamed, namespace)
+        self.await_recovery_point(cluster, has_backup=False)
+
+        metadata = {"name": "after-rename", "namespace": namespace}
+        spec = {"cluster": {"name": "archived"}}
+        cluster.resource(API, "Backup").create(
+            {"apiVersion": API, "kind": "Backup", "metadata": metadata, "spec": spec}, namespace
+        )
+        self.await_recovery_point(cluster, has_backup=True)
