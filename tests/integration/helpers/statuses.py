@@ -11,6 +11,7 @@ from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.text import plural_of
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.mutants import Mutant
 
 REBUILD_KINDS = [
@@ -77,6 +78,15 @@ def defined(cluster: Cluster, definitions: Path) -> Iterator[None]:
     finally:
         for one in made:
             cluster.resource(one["apiVersion"], one["kind"]).delete(one["metadata"]["name"])
+
+        # The next test may define the same kinds, and would lose them with a deletion that is still in progress.
+        def are_deleted() -> bool:
+            return not any(
+                cluster.resource(one["apiVersion"], one["kind"]).find(one["metadata"]["name"])
+                for one in made
+            )
+
+        eventually(are_deleted, what="the definitions are deleted", timeout=120)
 
 
 def schemaless_crd(group: str, kind: str) -> dict:
