@@ -518,10 +518,16 @@ def pantry(velero):
     stand_in["spec"]["template"]["spec"]["containers"][0]["name"] = "velero"
     objects = [namespace, stand_in, *labelled_application("jam"), *labelled_application("tea")]
 
-    with temporary_objects(velero.cluster, objects):
-        for name in ("jam", "tea"):
-            velero.cluster.wait(f"pvc/{name}", ".status.phase=Bound", namespace="pantry")
-        yield
+    # Later restores read their helper image from the Deployment that the stand-in replaces.
+    deployments = velero.cluster.resource("apps/v1", "Deployment")
+    original = deployments.get("velero", "velero")
+    try:
+        with temporary_objects(velero.cluster, objects):
+            for name in ("jam", "tea"):
+                velero.cluster.wait(f"pvc/{name}", ".status.phase=Bound", namespace="pantry")
+            yield
+    finally:
+        velero.cluster.apply([original | {"metadata": {"name": "velero", "namespace": "velero"}}])
 
 
 @contextmanager
@@ -662,6 +668,7 @@ class TestCoverage:
             velero.back_up(nonce(name), {"velero.io/schedule-name": name}, **broken)
             finding = finding_of_tea(velero, tmp_path)
             assert finding.remedy.lower().startswith("first repair")
+            clock.pause(1)  # Backups are ordered by timestamps, which have whole seconds
 
             repaired = {"includedNamespaces": ["cellar", "pantry"], "volumeSnapshotLocations": None}
             schedule = schedules.patch(name, {"spec": {"template": repaired}}, "velero")
