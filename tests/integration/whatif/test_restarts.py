@@ -287,10 +287,18 @@ def test_the_remedy_of_a_terminating_claim_keeps_the_pod_and_its_volume(site: Si
     database = merge(
         objects["DaemonSet"], {"kind": "StatefulSet", "metadata": {"name": "db"}, "spec": spec}
     )
-    site.cluster.apply([objects["Namespace"], merge(objects["PersistentVolume"], volume), database])
     pods, claims, volumes = (
         site.cluster.resource("v1", k) for k in ("Pod", "PersistentVolumeClaim", "PersistentVolume")
     )
+
+    # The claim is bound first, so that the pod does not wait in the scheduler's queue of unschedulable pods.
+    labels = database["spec"]["selector"]["matchLabels"]
+    claim = merge(
+        objects["PersistentVolumeClaim"], {"metadata": {"name": claim_name, "labels": labels}}
+    )
+    site.cluster.apply([objects["Namespace"], merge(objects["PersistentVolume"], volume), claim])
+    eventually(lambda: claims.get(claim_name, name)["status"]["phase"] == "Bound", timeout=120)
+    site.cluster.apply([database])
 
     def running() -> set[str]:
         return {
