@@ -316,8 +316,12 @@ class _Schedule:
 
     @cached_property
     def _expected_snapshots(self) -> int:
-        claims = (claim for name in self._with_claims for claim in self._claims.in_namespace(name))
-        return sum(self.evidence.relies_on_count(claim, self.method(claim)) for claim in claims)
+        expected = 0
+        for namespace in self._with_claims:
+            for claim in self._claims.in_namespace(namespace):
+                if self.evidence.relies_on_count(claim, self.method(claim)):
+                    expected += 1
+        return expected
 
     @cached_property
     def _stale_selector(self) -> RootCause | None:
