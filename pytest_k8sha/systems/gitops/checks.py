@@ -80,6 +80,9 @@ def check_first_sync(cluster: Cluster, judge: Judge) -> None:
     needed object is older than the sync that manages it, or if an Application with limited retries
     needs a CRD or a namespace that no earlier wave has.
 
+    A sync that has no inventory is skipped. So is an Application that has not yet created an object
+    whose content affects the order, such as a Deployment.
+
     The check is not evaluated if more than 100,000 objects are deployed to the cluster itself.
     """
     objects = ClusterObjects(cluster)

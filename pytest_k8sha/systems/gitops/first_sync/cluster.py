@@ -92,8 +92,7 @@ class ClusterReader:
 
                 for key, entry in self._entries(Sync(Resource(whole_objects[index]))).items():
                     is_read = key[:2] in kinds and not sync.destination
-                    live = self._list(key[:2]).get(key) if is_read else None
-                    sync.resources += self._resources(sync, key, entry, live)
+                    sync.resources += self._resources(sync, key, entry, is_read=is_read)
 
         applications = [key for key in installation.syncs if key[:2] == APPLICATION]
         for namespace in sorted(
@@ -196,9 +195,10 @@ class ClusterReader:
         return grouped(pairs)
 
     def _resources(
-        self, sync: Sync, key: Key, entry: Object, live: Object | None
+        self, sync: Sync, key: Key, entry: Object, *, is_read: bool
     ) -> Iterator[Resource]:
         """Yields the resource of an entry, unless it is a hook whose phase is unknown."""
+        live = self._list(key[:2]).get(key) if is_read else None
         obj = live or self._placeholder(key)
         annotations = {}
         if entry.get("syncWave"):
@@ -223,6 +223,7 @@ class ClusterReader:
             sync.resource.kind == HELM_RELEASE or sync.resource.text("status.sourceType") == "Helm"
         )
         resource = Resource(obj, is_unread=live is None, is_chart_crd=is_chart and key.kind == CRD)
+        resource.is_missing = is_read and live is None and entry.get("status") == "OutOfSync"
         if is_chart and key.group == "monitoring.coreos.com":
             resource.doubt = f"many charts render a {key.kind} only if the cluster serves that kind"
         yield resource

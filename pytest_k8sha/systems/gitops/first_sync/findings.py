@@ -99,4 +99,12 @@ def _without_deadlock(sync: Sync, installation: Installation) -> Finding:
         return Finding.skipped(
             obj, "its objects are in another cluster, so only CRDs and namespaces were followed"
         )
+
+    # An Application lists its objects before it creates them, also while its first sync hangs.
+    missing = [str(resource.key) for resource in sync.resources if resource.is_missing]
+    if missing:
+        return Finding.skipped(
+            obj,
+            f"it has not created {listed(missing)}, whose needs are therefore unknown; lint its repository",
+        )
     return Finding.passed(obj, _PASSED)

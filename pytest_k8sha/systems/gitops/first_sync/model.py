@@ -76,6 +76,8 @@ class Resource:
     """Why the deployed object may differ from ``obj``."""
     is_unread: bool = False
     """Whether only its kind and name are known."""
+    is_missing: bool = False
+    """Whether its content affects the order, and Argo CD has not created it yet."""
     is_chart_crd: bool = False
     """Whether it is a CRD that Helm installs before it renders the templates."""
     files: tuple[Path, ...] = ()

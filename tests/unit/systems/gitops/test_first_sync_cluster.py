@@ -127,6 +127,12 @@ def test_a_sync_without_an_inventory_does_not_pass(judge):
     assert judge(kustomization("apps")) == [("not evaluated", "")]
 
 
+@pytest.mark.parametrize(("live", "expected"), [([], [("not evaluated", "")]), ([workload()], [])])
+def test_an_application_passes_only_once_its_workload_exists(judge, live, expected):
+    apps = with_resources(application("apps"), entry(workload(), status="OutOfSync"))
+    assert judge(apps, *live) == expected
+
+
 @pytest.mark.parametrize(
     ("others", "expected"),
     [
