@@ -38,6 +38,9 @@ if TYPE_CHECKING:
 REPLICAS_PER_WEIGHT = 2
 REBALANCE_INTERVAL = 10.0
 """Seconds between requests to rebalance. One that comes before the engine has readmitted a cluster has no effect."""
+DELAY_BEFORE_DRIFT = 5.0
+"""Seconds between the rollout and the edit. Argo CD applies a new object again if its cache does not have it yet, which
+would undo even an edit that it is configured to ignore."""
 
 
 def _judge_each(
@@ -295,6 +298,8 @@ def check_drift(federation_engine: FederationEngine, judge: Judge) -> None:
             sample.difference,
             sample.submit(Placement(names, sample.overrides(names)), 2, runs=False),
         )
+        clock.pause(DELAY_BEFORE_DRIFT)
+
         sample.delay = sample.engine.resync_period
         began = clock.now()
         for cluster in sample.members.values():
