@@ -18,6 +18,7 @@ from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.chaos.engines.blocking_budgets import is_by_budget
 from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import NodeAutoscalers
 from pytest_k8sha.rules.workloads.disruptions import budgets
 from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import bound_field
@@ -324,7 +325,7 @@ def _is_refusal(error: ApiError | None) -> bool:
     """Whether a budget has refused an eviction. Raises any other error."""
     if error is None:
         return False
-    if "disruption budget" in error.message or "PodDisruptionBudget" in error.message:
+    if is_by_budget(error):
         return True
     raise error
 
