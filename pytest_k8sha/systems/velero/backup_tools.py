@@ -233,6 +233,9 @@ class _AllClaims:
     @cached_property
     def _others(self) -> dict[str, list[Claim]]:
         namespaces = self.counts.keys() - self._judged.keys()
+        if not namespaces:  # `read` would return the claims of all namespaces
+            return {}
+
         try:
             claims = cluster_claims.read(self._objects, namespaces)
         except K8shaError:  # the judged claims alone can still show that snapshots are missing
