@@ -89,7 +89,8 @@ def select_optional(scheduler: Scheduler, minutes: float, limit: float) -> dict[
     preferred, others = rotation.optional_lanes(scheduler.lanes.values(), commits, changed)
 
     # Narrow lanes wait for the widest, so any lane that ran before it would leave places idle.
-    preferred.sort(key=lambda lane: -lane.width)
+    # So would a long lane that starts last.
+    preferred.sort(key=lambda lane: (-lane.width, -lane.seconds))
 
     optional = dict.fromkeys(preferred, limit * MINUTE) | dict.fromkeys(others, minutes * MINUTE)
     click.echo(f"optional lanes, in order: {', '.join(lane.name for lane in optional)}")
