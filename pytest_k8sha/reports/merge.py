@@ -321,11 +321,6 @@ class _Merger:
 
 def _effective_result(entries: list[Entry]) -> Result:
     """Returns the newest evaluated result, or else the newest, with the others as its history."""
-    if len(entries) == 1:  # the usual case, which is worth a shortcut in a fleet
-        *_, only = entries[0]
-        only.history = ()
-        return only
-
     results = [entry[-1] for entry in sorted(entries, key=lambda entry: entry[:-1], reverse=True)]
     evaluated = (result for result in results if result.verdict is not Verdict.NOT_EVALUATED)
     effective = next(evaluated, results[0])

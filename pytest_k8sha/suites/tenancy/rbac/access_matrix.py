@@ -438,7 +438,7 @@ def _remedy(
         )
 
     return (
-        f"{warning}whoever can create a pod in {persona.namespace} has the permissions of {persona.account}. If its "
+        f"{warning}anyone who can create a pod in {persona.namespace} has the permissions of {persona.account}. If its "
         f"workload needs them, install it in a platform namespace, or accept this. Otherwise {revoke}"
     )
 
