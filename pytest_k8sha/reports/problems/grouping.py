@@ -14,7 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
-from functools import partial
+from functools import partial, reduce
 
 from pytest_k8sha.core.combined_fix import combine
 from pytest_k8sha.core.model import PLATFORM, ObjectRef, Verdict
@@ -361,6 +361,13 @@ def _specific_remedy(root: _Group) -> str:
     *others, last = remedies
     last_step = last.rpartition("; then ")[2]
     others = [r.removesuffix(f"; then {last_step}") for r in others if r != last_step]
-    are_sentences = all(remedy.endswith(".") for remedy in others)
-    separator = " " if are_sentences else "; also "
-    return separator.join([*others, last])
+    return reduce(_join_remedies, [*others, last])
+
+
+def _join_remedies(first: str, second: str) -> str:
+    """Joins two remedies, each of which is a clause or ends with a period."""
+    if first.endswith("."):
+        return f"{first} {second}"
+    if second.endswith("."):
+        return f"{first}. {second}"
+    return f"{first}; also {second}"

@@ -286,6 +286,17 @@ def test_the_last_step_of_two_remedies_is_given_once(first, expected):
     ]
 
 
+def test_a_remedy_that_is_a_sentence_stays_one():
+    findings = [
+        of(DATABASE, "x", remedy="add a node", name="a"),
+        of(DATABASE, "y", remedy="Spread the replicas.", name="b"),
+    ]
+
+    (problem,) = problems(model_of(failed("AVL-PLC-001", *findings)))
+
+    assert problem.remedy == "add a node. Spread the replicas."
+
+
 def test_the_manifests_that_a_run_applied_are_no_add_on():
     model = model_of(single(of(GRAFANA, "single-replica")))
     assert [problem.add_on for problem in problems(model)] == ["monitoring"]
