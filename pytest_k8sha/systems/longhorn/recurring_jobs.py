@@ -105,7 +105,8 @@ def judge_volumes(judge: Judge, cluster: Cluster) -> None:
             if coverage.is_passed:
                 problems.extend(_overdue_backup(volume, own_jobs))
             if not problems:
-                problems.extend(_failed_backup(volume, newest.get(volume["metadata"]["name"])))
+                key = (volume["metadata"]["namespace"], volume["metadata"]["name"])
+                problems.extend(_failed_backup(volume, newest.get(key)))
             if coverage.is_passed and isinstance(attempts, K8shaError):
                 reason = f"the result of its newest Backup is unknown: {attempts}"
                 coverage = Finding.skipped(volume, reason)
@@ -127,9 +128,9 @@ def _list_or_error(cluster: Cluster, kind: str) -> Sequence[Object] | K8shaError
         return error
 
 
-def _newest_by_volume(backups: Sequence[Object]) -> dict[str, Object]:
-    """Returns the Backup of each volume that ended last. Those that Longhorn finds in the target get a new object, so
-    the time of the snapshot counts where it is known."""
+def _newest_by_volume(backups: Sequence[Object]) -> dict[tuple[str, str], Object]:
+    """Returns the Backup that ended last, by the namespace and name of its volume. Those that Longhorn finds in the
+    target get a new object, so the time of the snapshot counts where it is known."""
     ended = [
         backup for backup in backups if value_at(backup, "status.state") in {"Completed", "Error"}
     ]
@@ -138,7 +139,10 @@ def _newest_by_volume(backups: Sequence[Object]) -> dict[str, Object]:
             b["status"].get("snapshotCreatedAt") or b["metadata"].get("creationTimestamp", "")
         )
     )
-    return {labels_of(backup).get(BACKUP_VOLUME, ""): backup for backup in ended}
+    return {
+        (backup["metadata"]["namespace"], labels_of(backup).get(BACKUP_VOLUME, "")): backup
+        for backup in ended
+    }
 
 
 def _failed_backup(volume: Object, backup: Object | None) -> Iterator[Finding]:

@@ -132,9 +132,16 @@ def test_a_system_backup_saves_all_volumes(policy: str | None, saves: bool) -> N
     assert longhorn_jobs.copies_volumes({"spec": spec}) is saves
 
 
-def backup(name: str, state: str, snapshot_time: str = "") -> dict[str, Any]:
+def backup(
+    name: str, state: str, snapshot_time: str = "", namespace: str = "longhorn"
+) -> dict[str, Any]:
     labels = {LONGHORN["backup_volume"]: "pvc-1"}
-    metadata = {"name": name, "labels": labels, "creationTimestamp": f"2026-01-0{name}T00:00:00Z"}
+    metadata = {
+        "name": name,
+        "namespace": namespace,
+        "labels": labels,
+        "creationTimestamp": f"2026-01-0{name}T00:00:00Z",
+    }
     return {"metadata": metadata, "status": {"state": state, "snapshotCreatedAt": snapshot_time}}
 
 
@@ -151,6 +158,11 @@ def backup(name: str, state: str, snapshot_time: str = "") -> dict[str, Any]:
             {"Backup": [backup("2", "Error"), backup("3", "Completed", "2025-01-01T00:00:00Z")]},
             "backup-failed",
             "",
+        ),
+        (
+            {"Backup": [backup("2", "Error"), backup("3", "Completed", namespace="other")]},
+            "backup-failed",
+            "Backup 2",
         ),
         ({"BackupTarget": []}, "backup-target-unavailable", "BackupTarget default"),
         (
