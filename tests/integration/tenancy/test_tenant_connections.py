@@ -50,6 +50,11 @@ def fleet(local_cluster: KeptCluster, tmp_path: Path) -> Iterator[Path]:
     web, data = cluster.create_namespace("web"), cluster.create_namespace("data")
     cluster.apply([deployment("shop"), policy("deny", {})], web)
     cluster.apply([deployment("database"), policy("own-team", {"app": "databse"})], data)
+
+    # A namespace without pods is judged by "any new pod".
+    cluster.wait("deployment/shop", "Available", web)
+    cluster.wait("deployment/database", "Available", data)
+
     teams = [
         {
             "name": name,
