@@ -76,6 +76,9 @@ NAMES = {
         "unfelt": "effect_absent",
         "unknown": "effect_unknown",
     },
+    "faults.chaos.engines.blocking_budgets": {
+        "is_by_budget": "core.kubernetes.disruption_budgets:is_by_budget"
+    },
     "faults.chaos.engines.nodes": {
         "Object": "core.kubernetes.objects:Object",
         "PASSING": "CONDITION_TAINT_PREFIX",

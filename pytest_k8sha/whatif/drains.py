@@ -14,11 +14,11 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.conditions import condition, is_observed
+from pytest_k8sha.core.kubernetes.disruption_budgets import is_by_budget
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.chaos.engines.blocking_budgets import is_by_budget
 from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import NodeAutoscalers
 from pytest_k8sha.rules.workloads.disruptions import budgets
 from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import bound_field

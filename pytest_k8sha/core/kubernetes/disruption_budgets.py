@@ -1,15 +1,19 @@
-"""Which pods a PodDisruptionBudget selects, and how many of them must stay available.
+"""Which pods a PodDisruptionBudget selects, how many of them must stay available, and how an eviction is refused.
 
-The rules are those of the disruption controller (kubernetes/kubernetes, pkg/controller/disruption/disruption.go).
+The rules are those of the disruption controller and of the eviction API (kubernetes/kubernetes,
+pkg/controller/disruption/disruption.go and pkg/registry/core/pod/storage/eviction.go).
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.kubernetes.quantity import scaled
 from pytest_k8sha.core.kubernetes.selectors import selects
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.errors import ApiError
 
 
 def budget_selects(budget: Mapping[str, Any], pod: Mapping[str, Any]) -> bool:
@@ -41,3 +45,16 @@ def needs_scale(budget: Mapping[str, Any]) -> bool:
     spec = budget.get("spec") or {}
     is_percentage = isinstance(spec.get("minAvailable"), str)
     return is_percentage or spec.get("maxUnavailable") is not None
+
+
+def is_by_budget(error: ApiError) -> bool:
+    """Whether a budget refused the eviction, and not a webhook or a busy API server."""
+    causes = error.details.get("causes") or []
+    names_budget = any(cause.get("reason") == "DisruptionBudget" for cause in causes)
+    return (error.status == 429 and names_budget) or is_by_overlapping_budgets(error)
+
+
+def is_by_overlapping_budgets(error: ApiError) -> bool:
+    """Whether the eviction was refused because several budgets select the pod."""
+    # This refusal has no reason and no cause, so only its message identifies it.
+    return error.status == 500 and "more than one PodDisruptionBudget" in error.message

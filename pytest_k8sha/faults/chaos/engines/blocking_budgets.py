@@ -26,7 +26,6 @@ from pytest_k8sha.rules.workloads.model import age, budget_selects
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.core.errors import ApiError
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.faults.chaos.engine import Target
 
@@ -50,16 +49,6 @@ class Blockage:
     reason: str
     remedy: str
     grace: float | None
-
-
-def is_by_budget(error: ApiError) -> bool:
-    """Whether a budget refused the eviction, and not a webhook or a busy API server."""
-    if error.status == 500:
-        return "more than one PodDisruptionBudget" in error.message
-    causes = error.details.get("causes") or []
-    return error.status == 429 and any(
-        cause.get("reason") == "DisruptionBudget" for cause in causes
-    )
 
 
 class BlockingBudgets:

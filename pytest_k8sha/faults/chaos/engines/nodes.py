@@ -10,6 +10,7 @@ from pytest_k8sha.clusters.cleanup.undo import Undo
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, RequestError, UsageError
 from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.disruption_budgets import is_by_budget
 from pytest_k8sha.core.kubernetes.node_status import is_cordoned
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.kubernetes.owners import stays_on_node
@@ -18,11 +19,7 @@ from pytest_k8sha.core.kubernetes.taints import untolerated
 from pytest_k8sha.core.kubernetes.well_known_labels import CONTROL_PLANE, ZONE
 from pytest_k8sha.faults.chaos import preflight
 from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Plan, Target
-from pytest_k8sha.faults.chaos.engines.blocking_budgets import (
-    Blockage,
-    BlockingBudgets,
-    is_by_budget,
-)
+from pytest_k8sha.faults.chaos.engines.blocking_budgets import Blockage, BlockingBudgets
 from pytest_k8sha.faults.chaos.engines.partition import api_endpoints, provider_partitions
 from pytest_k8sha.faults.chaos.engines.pods import evict
 from pytest_k8sha.faults.chaos.spec import ExperimentSpec, Nodes, experiment_spec

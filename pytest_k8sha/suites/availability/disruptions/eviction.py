@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, RequestError
 from pytest_k8sha.core.kubernetes.conditions import is_ready
-from pytest_k8sha.faults.chaos.engines.blocking_budgets import is_by_budget
+from pytest_k8sha.core.kubernetes.disruption_budgets import is_by_budget, is_by_overlapping_budgets
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import unmanaged_pods
 from pytest_k8sha.rules.workloads.cluster_nodes import node_autoscalers
@@ -173,7 +173,7 @@ def _report_refusal(
         broken = "" if is_ready(pod) else "; the pod is not ready, and its budget still protects it"
         observation = f"{eviction} is blocked (429): {error.why}{broken}"
         report(seen=observation, remedy=_remedy(workload), code="blocks-eviction")
-    elif error.status == 500 and "more than one PodDisruptionBudget" in error.message:
+    elif is_by_overlapping_budgets(error):
         remedy = "only one PodDisruptionBudget may match a pod: delete the others, or make spec.selector disjoint"
         report(
             seen=f"{eviction} is answered with 500: {error.message}",

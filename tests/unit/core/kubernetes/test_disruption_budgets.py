@@ -1,10 +1,13 @@
-"""The arithmetic of PodDisruptionBudgets."""
+"""The arithmetic of PodDisruptionBudgets, and the evictions that they refuse."""
 
 import pytest
 
+from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.disruption_budgets import (
     budget_selects,
     desired_healthy,
+    is_by_budget,
+    is_by_overlapping_budgets,
     needs_scale,
 )
 
@@ -29,3 +32,26 @@ def test_an_empty_selector_selects_the_pods_of_its_namespace():
 
     assert budget_selects(budget, {"namespace": "shop"})
     assert not budget_selects(budget, {"namespace": "bank"})
+
+
+def refusal(status, **fields):
+    return ApiError(status, method="POST", path="/eviction", **fields)
+
+
+def test_a_budget_that_allows_no_disruption_is_recognized_by_its_cause():
+    error = refusal(429, details={"causes": [{"reason": "DisruptionBudget"}]})
+
+    assert is_by_budget(error)
+    assert not is_by_overlapping_budgets(error)
+
+
+def test_overlapping_budgets_are_a_refusal_by_a_budget():
+    error = refusal(500, message="This pod has more than one PodDisruptionBudget")
+
+    assert is_by_budget(error)
+    assert is_by_overlapping_budgets(error)
+
+
+@pytest.mark.parametrize("status", [403, 429, 500])
+def test_an_error_that_names_no_budget_is_not_a_refusal_by_one(status):
+    assert not is_by_budget(refusal(status))
