@@ -212,8 +212,7 @@ def find(tool: Tool, manifest: Object) -> Object:
 
 
 def deploy(tool: Tool, name: str, objects: Sequence[Object], **kustomization: Any) -> None:
-    tool.repository.commit({name: objects}, **kustomization)
-    tool.hub.apply([obj("v1", "Namespace", name), tool.release(name)])
+    tool.start_sync(name, objects, **kustomization)
     tool.reconcile(name)
 
 

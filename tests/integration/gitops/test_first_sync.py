@@ -36,11 +36,6 @@ def account(wave):
     return in_wave(obj("v1", "ServiceAccount", "web"), wave)
 
 
-def start_sync(argo_cd, name, objects):
-    argo_cd.repository.commit({name: objects})
-    argo_cd.hub.apply([obj("v1", "Namespace", name), argo_cd.release(name)])
-
-
 def phase(argo_cd, name):
     return value_at(argo_cd.get(name), "status.operationState.phase")
 
@@ -60,7 +55,7 @@ def verdicts(argo_cd, name):
 
 
 def test_an_order_that_syncs_passes(argo_cd):
-    start_sync(argo_cd, "good", [account(wave=0), web(wave=1)])
+    argo_cd.start_sync("good", [account(wave=0), web(wave=1)])
 
     await_phase(argo_cd, "good", "Succeeded")
 
@@ -68,7 +63,7 @@ def test_an_order_that_syncs_passes(argo_cd):
 
 
 def test_an_order_that_hangs_fails(argo_cd):
-    start_sync(argo_cd, "hangs", [web(wave=0), account(wave=1)])
+    argo_cd.start_sync("hangs", [web(wave=0), account(wave=1)])
 
     deployments = argo_cd.hub.resource("apps/v1", "Deployment")
     eventually(lambda: deployments.find("web", "hangs"), what="the first wave", timeout=TIMEOUT)
@@ -80,7 +75,7 @@ def test_an_order_that_hangs_fails(argo_cd):
 
 def test_an_order_whose_workload_was_never_created_does_not_pass(argo_cd):
     invalid = obj("v1", "ConfigMap", "settings", data={"no spaces": ""})
-    start_sync(argo_cd, "stopped", [invalid, web(wave=1), account(wave=2)])
+    argo_cd.start_sync("stopped", [invalid, web(wave=1), account(wave=2)])
 
     await_phase(argo_cd, "stopped", "Failed")
 

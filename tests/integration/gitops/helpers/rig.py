@@ -144,6 +144,11 @@ class Tool(ABC):
     def reconcile(self, *names: str) -> None:
         """Returns once the tool has tried to apply the last commit to each release."""
 
+    def start_sync(self, name: str, objects: Sequence[Object], **kustomization: Any) -> None:
+        """Commits the objects and creates their release, without waiting for the result."""
+        self.repository.commit({name: objects}, **kustomization)
+        self.hub.apply([obj("v1", "Namespace", name), self.release(name)])
+
     def get(self, name: str) -> Object:
         return self.hub.resource(*self.kind).get(name, self.namespace)
 
