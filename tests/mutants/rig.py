@@ -28,6 +28,7 @@ from pytest_k8sha.core.runtime.processes import usable_cores
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import Catalogue
 from pytest_k8sha.rules.mutants import Mutant, union
 from tests.integration.helpers import s3
@@ -168,9 +169,20 @@ class Rig:
                     what = self._cluster(state), self.folder / f"rewind-{state.name}"
                     threading.Thread(target=rewind, args=what, daemon=True).start()
                 case "learner":
-                    self._cluster(state).etcd.add_learner(fault.member, "https://127.0.0.99:2380")
+                    self._add_learner(state, fault.member)
                 case op:
                     getattr(faults, op)(fault.component, fault.member)
+
+    def _add_learner(self, state: ClusterState, member: int) -> None:
+        etcd = self._cluster(state).etcd
+
+        # etcd answers 503 until its members have been connected for five seconds (HealthInterval in
+        # etcdserver/server.go), and a fast machine creates the cluster sooner.
+        eventually(
+            lambda: etcd.add_learner(member, "https://127.0.0.99:2380"),
+            what="etcd accepts a learner",
+            accept=lambda _: True,
+        )
 
     def _cluster(self, state: ClusterState) -> Cluster:
         return Cluster(
