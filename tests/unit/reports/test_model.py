@@ -286,17 +286,16 @@ def unfinished_runs(tmp_path):
 
 
 def test_a_record_without_an_end_is_a_crash(unfinished_runs):
-    run, _ = unfinished_runs.runs
+    # Runs that start in the same millisecond have no fixed order.
+    (run,) = (run for run in unfinished_runs.runs if run.id == "a")
 
-    assert run.id == "a"
     assert run.crashed
     assert not run.interrupted
 
 
 def test_an_interruption_is_not_a_crash(unfinished_runs):
-    _, run = unfinished_runs.runs
+    (run,) = (run for run in unfinished_runs.runs if run.id == "b")
 
-    assert run.id == "b"
     assert run.interrupted
     assert not run.crashed
 
