@@ -56,6 +56,7 @@ RETRY_PERIOD = 120.0
 """Seconds during which a round is repeated if it only shows a slow machine."""
 MAX_LATE_SHARE = 0.1
 """The share of late or throttled requests at which they no longer count as outliers."""
+BUSY_NEIGHBOUR = "but its requests were already throttled or slow before the flood"
 
 
 @dataclass(frozen=True)
@@ -196,7 +197,8 @@ def check_flood(
       `--k8sha-slo` (1 s).
     - As a control, the administrator, who is exempt, sends the same requests. This distinguishes a
       slow machine from an unfair server. A round with a slow control is repeated for up to two
-      minutes, after which the check is inconclusive. Up to three valid rounds are measured, and all
+      minutes, after which the check is inconclusive. The same applies if the neighbour was
+      throttled or slow before the flood started. Up to three valid rounds are measured, and all
       their samples count.
     """
     slo, flood = limits
@@ -241,8 +243,9 @@ def judge_flood(
             if Verdict.INCONCLUSIVE not in {finding.verdict for finding in round_judge.findings}:
                 break
             # Several rounds may be conclusive where one is not, so their samples are combined. A round on a slow
-            # machine is no evidence about the tenants, and is repeated until the retry period ends.
-            if not latest.slow(slo) or deadline.passed:
+            # machine or with a busy neighbour is no evidence, and is repeated until the retry period ends.
+            is_valid = not latest.slow(slo) and not latest.was_neighbour_busy(slo)
+            if is_valid or deadline.passed:
                 accepted = combined
                 rounds = rounds + 1
 
@@ -279,6 +282,15 @@ class FloodSamples:
     def slow(self, slo: float) -> bool:
         """Returns whether the machine was slow: requests that the flood cannot affect were late."""
         return p99(self.before) > slo or p99(self.yard) > slo
+
+    def was_neighbour_busy(self, slo: float) -> bool:
+        """Returns whether the neighbour was throttled or slow before the flood started.
+
+        Its own flood from an earlier round can still fill its queues, if a proxy in front of the API server does not
+        cancel the requests that timed out.
+        """
+        was_throttled = any(sample.status == 429 and sample.flow for sample in self.before)
+        return was_throttled or p99(self.before) > slo
 
 
 def _run_round(
@@ -475,12 +487,16 @@ def _judge_served(
     answered = [sample for sample in samples.during if sample.is_conclusive]
     # Fewer requests than this are outliers.
     significant = max(2, MAX_LATE_SHARE * sent)
+    was_busy = samples.was_neighbour_busy(slo)
 
     throttled = [sample for sample in answered if sample.status == 429]
     refused = _flows_of(levels, throttled)
     if len(refused) >= significant:
         observation = f"{len(refused)} of {sent} requests were refused (429) by {refused[0]}"
-        judge.failed(subject, seen=observation, name=name, code="requests-throttled")
+        if was_busy:
+            judge.inconclusive(subject, f"{observation}, {BUSY_NEIGHBOUR}")
+        else:
+            judge.failed(subject, seen=observation, name=name, code="requests-throttled")
         return
 
     baseline = samples.yard
@@ -509,6 +525,10 @@ def _judge_served(
             subject,
             f"{late} of {sent} requests were late or lost, too few for a verdict: {latencies}",
         )
+        return
+
+    if was_busy:
+        judge.inconclusive(subject, f"{late} of {sent} requests were late, {BUSY_NEIGHBOUR}")
         return
 
     judge.failed(

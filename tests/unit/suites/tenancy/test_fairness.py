@@ -103,6 +103,29 @@ def test_the_neighbour(during: list[Sample], yard: list[Sample], verdict: Verdic
     assert judge.conclude()[0] is verdict, judge.findings
 
 
+THROTTLED, LATE = Sample(0.1, 429, OWN), Sample(2.5, 200, OWN)
+
+
+@pytest.mark.parametrize(
+    ("before", "during", "verdict"),
+    [
+        (THROTTLED, THROTTLED, Verdict.INCONCLUSIVE),
+        (THROTTLED, LATE, Verdict.INCONCLUSIVE),
+        (LATE, THROTTLED, Verdict.INCONCLUSIVE),
+        (THROTTLED, QUICK, Verdict.PASSED),
+        # A 429 without a FlowSchema comes from a proxy, and says nothing about the neighbour's queues.
+        (Sample(0.1, 429), THROTTLED, Verdict.FAILED),
+    ],
+)
+def test_a_flood_is_not_blamed_for_a_neighbour_that_was_already_busy(before, during, verdict):
+    samples = FloodSamples([before] * 10, [during] * 60, [YARD] * 60, [])
+    judge = Judge()
+
+    _judge_served(judge, LEVELS, "b", samples, 1.0, limited=True)
+
+    assert judge.conclude()[0] is verdict, judge.findings
+
+
 @pytest.mark.parametrize(
     "selector",
     [
