@@ -37,6 +37,28 @@ def test_ordinary(judge):
 """
 
 
+SAME_REASON = """
+@check("TST-VER-005", "does not apply either", severity="low", impact="observe")
+def test_same_reason(judge):
+    raise NotEvaluated("there is no such feature here")
+
+@check("TST-VER-006", "needs something else", severity="low", impact="observe")
+def test_other_reason(judge):
+    raise NotEvaluated("there is no second cluster")
+"""
+
+
+def test_checks_that_were_not_evaluated_for_one_reason_share_a_line(inner: Inner) -> None:
+    inner.write(FOUR + SAME_REASON)
+
+    result = inner.run("-ra")
+
+    assert [line for line in result.outlines if line.startswith("NOT EVALUATED")] == [
+        "NOT EVALUATED [2] TST-VER-004, TST-VER-005: there is no such feature here",
+        "NOT EVALUATED [1] TST-VER-006: there is no second cluster",
+    ]
+
+
 @pytest.mark.parametrize("workers", [0, 2])
 def test_four_verdicts(inner: Inner, workers: int) -> None:
     """Each verdict has its category, letter, word and exit code; the record holds the same, with xdist as well."""

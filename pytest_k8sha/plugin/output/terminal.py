@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import commands
@@ -62,28 +63,45 @@ class Terminal:
                     tr.line(content.rstrip())
 
     def _short_summary(self, tr: Any) -> None:
-        """Prints one line per verdict that is neither passed nor failed, like pytest's short summary."""
-        # Inconclusive tests are listed one by one, with the count 0. Equal reasons for a skip are counted.
-        lines: Counter[str] = Counter()
+        """Lists the verdicts that are neither passed nor failed, like pytest's short summary."""
+        inconclusive = []
         if set(tr.reportchars) & {"f", "E"}:
-            for report in tr.getreports("inconclusive"):
-                lines[f"INCONCLUSIVE {report.nodeid} - {Body.message(report.k8sha)}"] = 0
+            inconclusive = [
+                f"INCONCLUSIVE {report.nodeid} - {Body.message(report.k8sha)}"
+                for report in tr.getreports("inconclusive")
+            ]
 
+        not_evaluated = []
         if "s" in tr.reportchars:
-            absent = {result["nodeid"] for result in self.results.absent}
-            for report in tr.getreports("not evaluated"):
-                result = report.k8sha
-                if result["nodeid"] in absent:
-                    lines["checks of systems that are not installed"] += 1
-                else:
-                    lines[f"{result['check'] or report.nodeid}: {result['reason']}"] += 1
-        if lines:
-            tr.write_sep("=", "inconclusive and not evaluated")
+            not_evaluated = self._not_evaluated_lines(tr.getreports("not evaluated"))
 
-        for text, count in lines.items():
-            tr.write_line(
-                one_line(f"NOT EVALUATED [{count}] {text}" if count else text), yellow=not count
-            )
+        if inconclusive or not_evaluated:
+            tr.write_sep("=", "inconclusive and not evaluated")
+        for line in dict.fromkeys(inconclusive):
+            tr.write_line(one_line(line), yellow=True)
+        for line in not_evaluated:
+            tr.write_line(one_line(line))
+
+    def _not_evaluated_lines(self, reports: Iterable[Any]) -> list[str]:
+        """Returns one line for each reason, with the number of tests and the names of their checks."""
+        absent = {result["nodeid"] for result in self.results.absent}
+        absent_count = 0
+        names_by_reason: dict[str, list[str]] = {}
+        for report in reports:
+            result = report.k8sha
+            if result["nodeid"] in absent:
+                absent_count += 1
+            else:
+                name = result["check"] or report.nodeid
+                names_by_reason.setdefault(result["reason"], []).append(name)
+
+        lines = []
+        for reason, names in names_by_reason.items():
+            listed = ", ".join(sorted(set(names)))
+            lines.append(f"NOT EVALUATED [{len(names)}] {listed}: {reason}")
+        if absent_count:
+            lines.append(f"NOT EVALUATED [{absent_count}] checks of systems that are not installed")
+        return lines
 
     def _totals(self, tr: Any) -> None:
         """Prints the section on clusters: the overview of the record if there is one, and otherwise a table."""
@@ -151,7 +169,7 @@ class Terminal:
         from pytest_k8sha.reports.screen import cut
 
         for (cluster, suite), counts in self._rows().items():
-            tr.write(f"{cluster or '-':<12} {suite:<14}")
+            tr.write(f"{cluster or 'all clusters':<12} {suite:<14}")
             for verdict in Verdict:
                 if counts[verdict]:
                     tr.write(f" {counts[verdict]} {verdict}", **_MARKUP.get(verdict, {}))
