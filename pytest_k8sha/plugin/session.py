@@ -418,14 +418,16 @@ class Session:
 
     def unpromised(self, name: str, requirements: Iterable[str]) -> list[str]:
         """Describes each requirement that the model of one of the cluster's tenants does not promise."""
+        from pytest_k8sha.rules.tenancy.promises import PROMISES
+
         orders = self._tenant_orders(name)
         lines = []
         for requirement in requirements:
             for order in orders:
                 if requirement not in order["promises"]:
-                    lines.append(
-                        f"tenant {order['name']} is not promised {requirement} (model {order['model']})"
-                    )
+                    tenant = f"tenant {order['name']} (model {order['model']})"
+                    promise = PROMISES.get(requirement, requirement)
+                    lines.append(f"{tenant} does not have the promise {requirement!r}: {promise}")
         return lines
 
     def _tenant_orders(self, name: str) -> list[dict[str, Any]]:
@@ -444,7 +446,7 @@ class Session:
     @cached_property
     def _default_tenant(self) -> dict[str, Any]:
         """The default tenant, as created when none is declared."""
-        return self.models.ordinary("made-anew").model_dump(mode="json")
+        return self.models.ordinary("test").model_dump(mode="json")
 
     def dead(self, name: str) -> str:
         """Returns the reason why a cluster is known to be gone; empty otherwise. Shared by all workers."""

@@ -287,9 +287,9 @@ def test_one_suite_on_each_model(
     assert wrong == {}, whole[:4000] + done.stdout[-2000:]
     rest = {key: said for key, said in seen.items() if key not in wanted}
     assert {verdict for verdict, _ in rest.values()} == {"not evaluated"}
-    assert "is not promised object (model namespace)" in rest["ns", "TEN-OBJ-001"][1]
+    assert "(model namespace) does not have the promise 'object'" in rest["ns", "TEN-OBJ-001"][1]
     assert "the impact ceiling of theirs is observe" in rest["theirs", "TEN-ACC-004"][1]
-    assert "is not promised object (model existing)" in rest["theirs", "TEN-OBJ-001"][1]
+    assert "(model existing) does not have the promise 'object'" in rest["theirs", "TEN-OBJ-001"][1]
     for tenant in made:
         found = east.resource("v1", "Namespace").get(tenant.namespace)["metadata"]
         assert found == before[tenant.namespace], "a tenant of somebody else was changed"

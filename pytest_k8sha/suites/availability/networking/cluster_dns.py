@@ -214,7 +214,7 @@ def _judge_zones(
     judge.that(
         len(pod_zones) >= 2,
         subject,
-        seen=f"zones {', '.join(sorted(pod_zones)) or 'none'}",
+        seen=f"its ready pods are in {', '.join(sorted(pod_zones)) or 'no known zone'}",
         cause=f"its ready pods are in {'one' if pod_zones else 'no'} zone",
         name=server.subject,
         code=f"too-few-zones:{len(pod_zones)}",
