@@ -252,6 +252,16 @@ def write_tabletop(
     return _record(folder, plan, (written, written), [step.model_copy(update=answer)])
 
 
+def write_manual_drill(folder: Path, day: str, name: str) -> Path:
+    """Writes a drill that is no tabletop, and whose only step is a question."""
+    step = StepEntry(id="1", name="Restore", kind="manual", question="Would a restore work?")
+    answer = {"answer": "yes", "answered_by": "Li Wei", "verdict": Verdict.PASSED}
+    plan = Plan(name=name, people=PEOPLE, steps=(step,), inputs=())
+
+    started = datetime.combine(day_of(day), time(9), UTC)
+    return _record(folder, plan, (started, started), [step.model_copy(update=answer)])
+
+
 def _objective(name: str, limit: float, value: float, measured_by: str) -> Objective:
     upper = value + 1 if value else 0
     verdict = Verdict.PASSED if upper <= limit else Verdict.FAILED

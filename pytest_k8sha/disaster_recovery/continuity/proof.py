@@ -32,6 +32,8 @@ class Proof:
     day: date
     heads: list[str]
     notes: str = ""
+    recorded_afterwards: date | None = None
+    """For a tabletop that was recorded after ``day``, the day on which its record was written."""
 
 
 def of(improvement: Improvement, history: History) -> Proof:
@@ -109,7 +111,9 @@ def _by_drill(drill: DrillResult) -> Proof:
         if entry.measured
     ]
     heads = [record.head for record in drill.records]
-    return Proof(f"drill {drill.plan.name}", drill.started.date(), heads, ", ".join(notes))
+    recorded = drill.recorded_afterwards.date() if drill.recorded_afterwards else None
+    method = f"drill {drill.plan.name}"
+    return Proof(method, drill.started.date(), heads, ", ".join(notes), recorded)
 
 
 def concerns(drill: DrillResult, improvement: Improvement) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
-from datetime import date
+from datetime import date, timedelta
 from typing import TYPE_CHECKING, Literal
 
 from pytest_k8sha.core.errors import Inconclusive
@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 
 State = Literal["open", "closed", "not proved", "cancelled"]
 """``closed``: a later run proves it. ``not proved``: only the team's file says that it is completed."""
+RECORDING_DELAY = timedelta(days=30)
+"""A tabletop that is recorded within this time counts as recorded promptly."""
 
 
 @dataclass
@@ -34,6 +36,8 @@ class Weakness:
     state: State = "open"
     closed_by: proof.Proof | None = None
     note: str = ""
+    has_changed_criteria: bool = field(default=False, kw_only=True)
+    """Whether the run that closed it counts only because a person has edited ``verify_by``."""
 
     @property
     def opened(self) -> date | None:
@@ -46,6 +50,15 @@ class Weakness:
         if self.closed_by:
             return self.closed_by.day
         return None if self.state == "open" else self.improvement.completed_at
+
+    @property
+    def recorded_late(self) -> date | None:
+        """The day on which its closing tabletop was recorded, if that was long after it was held."""
+        if self.closed_by is None or self.closed_by.recorded_afterwards is None:
+            return None
+
+        recorded = self.closed_by.recorded_afterwards
+        return recorded if recorded - self.closed_by.day > RECORDING_DELAY else None
 
     def is_overdue(self, day: date) -> bool:
         due = self.improvement.estimated_completion
@@ -143,12 +156,16 @@ def _tracks(entry: Improvement, weakness: Weakness) -> bool:
 
 def _apply_status(weakness: Weakness, entry: Improvement, history: History) -> None:
     """Sets the state from the team's file, as far as the records confirm it."""
+    original_criteria = weakness.improvement.verify_by
     weakness.improvement = entry
     if entry.status == "completed":
         if weakness.closed_by:
             _prefer_cited_run(weakness, history)
         else:
             _verify_completion(weakness, history)
+            if weakness.closed_by and weakness.found_by:
+                unedited = entry.model_copy(update={"verify_by": original_criteria})
+                weakness.has_changed_criteria = bool(proof.doubt(unedited, history))
 
         if weakness.closed_by and entry.completed_at not in {None, weakness.ended}:
             weakness.note = f"It was marked as completed on {entry.completed_at}."

@@ -34,7 +34,7 @@ def of(summary: Summary, attachments: Mapping[str, str]) -> list[Irregularity]:
     found = [*index_irregularities.of(summary), *_damaged_records(summary)]
     found += [*plan_changes.of(summary), *_schedule(summary)]
     found += [*_runs(summary), *_simulated_drills(summary), *_nights(summary)]
-    found += _expired_exceptions(summary)
+    found += [*_backdated_closures(summary), *_expired_exceptions(summary)]
     found += incident_irregularities.of(summary)
     for service in summary.services:
         found += _changed_objectives(summary, service)
@@ -106,6 +106,30 @@ def _runs(summary: Summary) -> Iterator[Irregularity]:
             if run.recorded_afterwards:
                 text += f" It was recorded afterwards, on {run.recorded_afterwards.date()}."
             yield Irregularity("Tabletop", text, "C", (run,))
+        elif run.plan.type != "tabletop" and _is_only_manual(run):
+            text = (
+                f"{run.plan.name} of {run.started.date()} had only manual steps and measured nothing, "
+                "so only the answers of people show that it passed."
+            )
+            yield Irregularity("Manual drill", text, "C", (run,))
+
+
+def _is_only_manual(run: DrillResult) -> bool:
+    kinds = {step.kind for step in run.steps.values()} - {"parallel"}
+    has_measurement = any(objective.measured for objective in run.objectives.values())
+    return kinds == {"manual"} and not has_measurement
+
+
+def _backdated_closures(summary: Summary) -> Iterator[Irregularity]:
+    """Yields the weaknesses that were closed by a tabletop that was recorded long afterwards."""
+    for weakness in summary.weaknesses:
+        if weakness.recorded_late:
+            name = weakness.improvement.id or weakness.improvement.title
+            text = (
+                f"{name} was closed by a tabletop of {weakness.ended}, "
+                f"which was recorded only on {weakness.recorded_late}."
+            )
+            yield Irregularity("Late record", text, "D")
 
 
 def _simulated_drills(summary: Summary) -> Iterator[Irregularity]:
@@ -157,14 +181,15 @@ def _missed_objectives(run: DrillResult) -> str:
 def _expired_exceptions(summary: Summary) -> Iterator[Irregularity]:
     """Yields the exceptions that ended while their findings still failed."""
     nights = summary.nights
-    for exception in [*nights.unchained_exceptions.values(), *nights.exceptions.values()]:
+    chained = [*nights.earlier_exceptions, *nights.exceptions.values()]
+    for exception in [*nights.unchained_exceptions.values(), *chained]:
         days = exception.unfixed_on
         if days:
             text = (
                 f"{listed(sorted(exception.unfixed), 2)} still failed on {plural(len(days), 'night')} "
                 f"after the exception expired or was removed: {Period(min(days), max(days))}."
             )
-            if exception not in nights.exceptions.values():
+            if exception not in chained:
                 text += " That is from reports without a hash chain."
             yield Irregularity("Expired exception", text, "E")
 

@@ -47,7 +47,17 @@ class ExceptionLog:
     def __init__(self) -> None:
         self.applied: dict[str, AppliedException] = {}
         """By justification."""
+        self.earlier: dict[str, AppliedException] = {}
+        """Those of the nights before the first one that was added, by justification."""
         self._last_by_finding: dict[str, tuple[AppliedException, str]] = {}
+
+    def add_earlier(self, entries: Sequence[ExceptionEntry]) -> None:
+        """Adds the exceptions of a night before the period, whose findings may fail without them in the period."""
+        for entry in entries:
+            text = entry.justification
+            exception = self.earlier.setdefault(text, AppliedException(text))
+            for finding in entry.findings:
+                self._last_by_finding[finding.id] = exception, finding.name
 
     def add(
         self, entries: Sequence[ExceptionEntry], failed: Iterable[str], report: Path, day: date

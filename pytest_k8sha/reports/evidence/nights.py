@@ -84,6 +84,8 @@ class Nights:
     problems: list[Case] = field(default_factory=list)
     exceptions: dict[str, AppliedException] = field(default_factory=dict)
     """Those in the index."""
+    earlier_exceptions: list[AppliedException] = field(default_factory=list, kw_only=True)
+    """Those in the index from before the period."""
     unchained_exceptions: dict[str, AppliedException] = field(default_factory=dict, kw_only=True)
     """Those of the other nights. Their reports have no hash chain, so they accept no problem."""
     unknown_exceptions: set[date] = field(default_factory=set)
@@ -215,7 +217,7 @@ def load(
         key=lambda case: (bool(case.closed), -severity_rank(case.severity), case.since)
     )
 
-    _read_exceptions(nights)
+    _read_exceptions(nights, [run for run in stored if run.day < period.first])
     return nights
 
 
@@ -366,9 +368,13 @@ def _outcomes(records: list[hash_chain.RecordFile]) -> list[object]:
     return outcomes
 
 
-def _read_exceptions(nights: Nights) -> None:
+def _read_exceptions(nights: Nights, earlier_runs: Iterable[NightlyRun]) -> None:
     """Adds the exceptions that the checked nights applied. The clusters of a night share one report."""
     chained = ExceptionLog()
+    for run in sorted(earlier_runs, key=lambda run: run.started):
+        if run.end:
+            chained.add_earlier(run.end.exceptions)
+
     unchained = ExceptionLog()
     by_report = grouped((run.sarif, run) for run in nights.checked_runs)
     for path, runs in by_report.items():
@@ -388,6 +394,7 @@ def _read_exceptions(nights: Nights) -> None:
             run.accepted = accepted
 
     nights.exceptions = chained.applied
+    nights.earlier_exceptions = list(chained.earlier.values())
     nights.unchained_exceptions = unchained.applied
 
 

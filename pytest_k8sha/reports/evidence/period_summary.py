@@ -57,9 +57,12 @@ class Summary:
             key=lambda entry: (entry.verdict is Verdict.PASSED, WORST_FIRST.index(entry.verdict))
         )
 
-        self.weaknesses = [
-            entry for entry in binder.weaknesses if not entry.ended or entry.ended >= period.first
-        ]
+        self.weaknesses = []
+        for weakness in binder.weaknesses:
+            # A backdated tabletop must not remove a weakness from the periods in which it was shown as open.
+            ended = weakness.recorded_late or weakness.ended
+            if ended is None or ended >= period.first:
+                self.weaknesses.append(weakness)
 
     @cached_property
     def cited_runs(self) -> list[DrillResult]:
@@ -78,12 +81,16 @@ class Summary:
     @cached_property
     def plan_snapshots(self) -> list[tuple[date, PlanSnapshot]]:
         """What the continuity files said at the start of each drill of the period, oldest first."""
+        return [(day, noted) for day, noted in self.all_plan_snapshots if day in self.period]
+
+    @cached_property
+    def all_plan_snapshots(self) -> list[tuple[date, PlanSnapshot]]:
+        """Like `plan_snapshots`, with the drills before and after the period."""
         found = []
         for index in self.indexes:
             for run in index.runs:
                 day = run.started.date()
-                if day in self.period:
-                    found += [(day, start.plan) for start in run.starts if start.plan]
+                found += [(day, start.plan) for start in run.starts if start.plan]
         return sorted(found, key=lambda pair: pair[0])
 
     @cached_property

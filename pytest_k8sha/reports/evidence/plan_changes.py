@@ -1,4 +1,4 @@
-"""How the continuity files differ from what the drills of a period noted in the index."""
+"""How the continuity files differ from what the drills noted about a period."""
 
 from __future__ import annotations
 
@@ -27,9 +27,12 @@ def of(summary: Summary) -> Iterator[Irregularity]:
 
     # Each value is the last day on which the files had it.
     services: dict[str, date] = {}
-    dated: dict[DatedEntry, date] = {}
     for day, noted in summary.plan_snapshots:
         services |= {entry.name: day for entry in noted.services}
+
+    # A period in which every drill was missed has no snapshot of its own.
+    dated: dict[DatedEntry, date] = {}
+    for day, noted in summary.all_plan_snapshots:
         dated |= {entry: day for entry in noted.entries if entry.day in summary.period}
 
     removed_services = [name for name in services if name not in current_services]
@@ -42,10 +45,23 @@ def of(summary: Summary) -> Iterator[Irregularity]:
     for kind, entries in removed.items():
         names = listed([f"{entry.name} of {entry.day}" for entry in entries], 2)
         day = max(dated[entry] for entry in entries)
-        text = f"The {kind} {names} was removed, changed or moved after {day}."
+        text = f"The {kind} {names} was in the files on {day}, and has since been removed, changed or moved."
         yield Irregularity("Changed plan", text, _SECTIONS.get(kind, "A"))
 
+    yield from _changed_criteria(summary)
     yield from _duplicates(summary)
+
+
+def _changed_criteria(summary: Summary) -> Iterator[Irregularity]:
+    """Yields the findings that were closed by a run that would not count without an edit of ``verify_by``."""
+    for weakness in summary.weaknesses:
+        if weakness.closed_by and weakness.has_changed_criteria:
+            drill = weakness.found_by[0]
+            text = (
+                f"{weakness.improvement.id}, a finding of {drill.plan.name}, was closed by the "
+                f"{weakness.closed_by.method} only because its verify_by was edited."
+            )
+            yield Irregularity("Changed plan", text, "D", (drill,))
 
 
 def _duplicates(summary: Summary) -> Iterator[Irregularity]:

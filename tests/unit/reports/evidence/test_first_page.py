@@ -279,6 +279,64 @@ def test_a_missed_drill_cannot_be_turned_into_a_tabletop():
     assert page().kinds == {"Changed plan"}
 
 
+@pytest.mark.parametrize("noted_on", ["02-01", "04-01"], ids=["earlier", "later"])
+def test_a_drill_of_another_period_shows_that_the_calendar_was_changed(noted_on):
+    write_drill(HERE, noted_on, "payments-failover", 5)
+
+    year_sample.write_files(HERE, [("09-16", "Loss of a zone", "shop-zone")])
+
+    assert "Changed plan" in page().kinds
+
+
+@pytest.mark.parametrize(("closed_by", "is_irregular"), [("shop-zone", False), ("shop-node", True)])
+def test_a_finding_that_another_drill_closed_is_named(closed_by, is_irregular):
+    write_drill(HERE, "03-10", "shop-zone", 950)
+    k8sha("bcp update improvements.yaml")
+    write_drill(HERE, "03-11", closed_by, 5)
+
+    def edit_improvements(change):
+        document = yaml.safe_load(Path("improvements.yaml").read_text())
+        change(document["improvements"])
+        Path("improvements.yaml").write_text(yaml.safe_dump(document))
+
+    edit_improvements(lambda entries: entries[0].update(verify_by={"drill": closed_by}))
+    k8sha("bcp update improvements.yaml")
+    edit_improvements(list.pop)  # the update opened the finding again
+
+    first = page("2025-03-10..2025-03-11")
+
+    assert [weakness.state for weakness in first.summary.weaknesses] == ["closed"]
+    assert ("Changed plan" in first.kinds) is is_irregular
+
+
+@pytest.mark.parametrize(("recorded", "is_late"), [("02-14", False), ("12-01", True)])
+def test_a_backdated_tabletop_does_not_remove_a_weakness_from_the_period(recorded, is_late):
+    write_tabletop(HERE, "02-03", "02-03", {"Print the list of contacts": "02-28"})
+    k8sha("bcp update improvements.yaml")
+    write_tabletop(HERE, "02-10", recorded, {}, verifies=("IMP-2025-001",))
+    k8sha("bcp update improvements.yaml")
+
+    first = page()
+
+    assert bool(first.summary.weaknesses) is is_late
+    assert ("Late record" in first.kinds) is is_late
+
+
+def test_a_drill_that_only_asks_questions_is_named():
+    year_sample.write_manual_drill(HERE, "03-11", "shop-zone")
+
+    assert page().kinds == {"Manual drill"}
+
+
+def test_an_exception_that_expired_before_the_period_is_named():
+    write_night(HERE, day_of("04-02"))
+
+    first = page("2025-04-02..2025-04-02")
+
+    (text,) = (entry for entry in first.irregularities if entry.startswith("Expired exception"))
+    assert "search/cache" in text
+
+
 def write_incident(service="shop", recovered="01:01"):
     timeline = [{"time": "2025-03-11 01:00", "event": "started"}]
     if recovered:
