@@ -25,6 +25,8 @@ DEFAULT = Path("k8sha-out")
 _DRILL_FILE = "drill.yaml"
 """The copy of its file that a drill leaves next to its record."""
 _UNLISTED = hash_chain.Problem(0, "unlisted", "the index of its store does not have its digest")
+# Beside a verdict, "recovered" and "crashed" would read as the state of the service.
+_STATUS_REMARKS = {"recovered": "killed, then rolled back", "crashed": "did not finish"}
 
 
 @dataclass(frozen=True)
@@ -212,7 +214,7 @@ def remarks(drill: drill_record.DrillResult) -> list[str]:
 
     texts: list[str] = []
     if drill.end.status != "completed":
-        texts.append(drill.end.status)
+        texts.append(_STATUS_REMARKS.get(drill.end.status, drill.end.status))
     if drill.verdict is Verdict.PASSED and drill.end.findings:
         count = len(drill.end.findings)
         texts.append("1 finding" if count == 1 else f"{count} findings")
