@@ -211,13 +211,24 @@ class State:
             remove = ""
             prevents = frozenset({"value-vanished"})
 
+        outage_remedy = (
+            "run three members on different nodes, and keep evs.suspect_timeout below the objective"
+        )
+        # Without pc.recovery, a restarted member joins under a new UUID. If the others lost the quorum
+        # meanwhile, they keep waiting for the old one.
+        if options.get("pc.recovery", "true").lower() not in _TRUE:
+            outage_remedy += (
+                "; also remove pc.recovery from wsrep_provider_options, "
+                "so that a lost quorum returns when all members are back"
+            )
+
         return Replication(
             "Galera replication",
             ", ".join(settings),
             synchronous=size > 1,
             failover=size >= QUORUM_SIZE or bool(unsafe),
             detection=_seconds(options.get("evs.suspect_timeout", "")),
-            outage_remedy="run three members on different nodes, and keep evs.suspect_timeout below the objective",
+            outage_remedy=outage_remedy,
             loss_remedy=f"run three members on different nodes{remove}, and let only a new cluster bootstrap itself",
             prevents=prevents,
         )

@@ -136,6 +136,16 @@ def test_two_members_have_no_failover_unless_they_ignore_the_quorum():
     assert "then remove pc.ignore_sb from" in unsafe.loss_remedy
 
 
+@pytest.mark.parametrize(
+    ("options", "is_named"),
+    [("pc.recovery = false", True), ("pc.recovery = true", False), ("", False)],
+)
+def test_the_remedy_for_an_outage_names_pc_recovery_only_if_it_is_disabled(options, is_named):
+    remedy = galera(3, options).replication().outage_remedy
+
+    assert ("pc.recovery" in remedy) is is_named
+
+
 def test_the_problem_of_a_replica_quotes_no_data():
     problem = server(
         [channel(last_sql_errno="1062", last_sql_error="Duplicate entry 'alice'")]
