@@ -28,7 +28,7 @@ def checks_page() -> str:
             "fail on. Generated from the code by `ci/docs`."
         ),
     ]
-    described = catalog.described(catalog.read())
+    described = catalog.described(mutants.catalogue_of())
     for suite, checks in groupby(described, key=lambda check: check["suite"]):
         lines += ["", f"## {suite.capitalize()}"]
         for check in checks:

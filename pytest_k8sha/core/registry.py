@@ -147,10 +147,22 @@ class System:
         return Path(import_module(self.package).__path__[0], "fixtures")
 
 
+_only_built_in = False
+
+
+def use_only_built_in_systems() -> None:
+    """Makes this process ignore what is installed, before it asks for a system. For the builder of the index, whose
+    result must not depend on other packages, and which also runs before pytest-k8sha is installed."""
+    global _only_built_in
+    _only_built_in = True
+
+
 @cache
 def _entry_points() -> Sequence[EntryPoint]:
-    from importlib.metadata import entry_points
+    from importlib.metadata import EntryPoint, entry_points
 
+    if _only_built_in:
+        return (EntryPoint("built-in", "pytest_k8sha.systems:SYSTEMS", ENTRY_POINT),)
     return tuple(entry_points(group=ENTRY_POINT))
 
 

@@ -13,13 +13,14 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationInfo, field_validator
 
+from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.errors import FileProblem, FileProblems
 from pytest_k8sha.core.kubernetes.patches import PatchOperation, apply_step, merge
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.registry import System, systems
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.yaml_io import models
-from pytest_k8sha.rules.catalogue import ID_PATTERN, CheckSpec
+from pytest_k8sha.rules.catalogue import ID_PATTERN, Catalogue, CheckSpec
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.manifests import Manifest
@@ -354,6 +355,34 @@ def built_in() -> dict[str, Mutant]:
             suites_by_file |= _files_of_system(system)
 
     return _read(suites_by_file)
+
+
+def catalogue_of(folders: Sequence[Path] = ()) -> Catalogue:
+    """Returns the catalogue of the folders, or of the bundled suites, with the bundled mutants and those of all
+    installed systems."""
+    catalogue = Catalogue.of(folders or [bundled("suites")])
+    named = [*named_checks(bundled("fixtures")).items()]
+    named += [
+        (name, mutant.checks) for system in systems() for name, mutant in of_system(system).items()
+    ]
+    # A moved mutant also has its old path.
+    pairs = {(name, check) for name, checks in named for check in checks}
+    # In the order of their files.
+    for name, check in sorted(pairs, key=lambda pair: f"{pair[0]}.yaml".split("/")):
+        catalogue.mutants.setdefault(check, []).append(name)
+    return catalogue
+
+
+def named_checks(fixtures: Path) -> dict[str, list[str]]:
+    """Maps each mutant (``suite/name``) to the checks that must fail on it, sorted by mutant."""
+    checks_by_mutant = {}
+    root = fixtures / "mutants"
+    for path in sorted(root.rglob("*.yaml")):
+        data = yaml_io.load(path.read_text(), scalars="k8sha")
+        if isinstance(data, dict) and isinstance(data.get("checks"), list):
+            name = path.relative_to(root).with_name(data.get("name") or path.stem)
+            checks_by_mutant[name.as_posix()] = list(map(str, data["checks"]))
+    return checks_by_mutant
 
 
 def read_only(mutants: Mapping[str, Mutant], checks: Mapping[str, CheckSpec]) -> dict[str, Mutant]:

@@ -6,7 +6,6 @@ of third-party systems, so pytest and every subcommand find them in the same way
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import cache
 from pathlib import Path
@@ -16,7 +15,7 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.registry import ExtensionPoint, System, has_third_party_systems, systems
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.rules import index_freshness
+from pytest_k8sha.rules import index_file
 from pytest_k8sha.rules.catalogue import SUITES, Catalogue, CheckSpec, include, spec_of
 
 if TYPE_CHECKING:
@@ -28,9 +27,6 @@ CHECKS: ExtensionPoint[CheckFunction] = ExtensionPoint("Check")
 
 INDEX_FILE = "test_systems.py"
 """The file of each suite that holds the third-party checks."""
-
-NODE_INDEX = Path(__file__).with_name("node_index.json")
-"""The node id of each built-in check, relative to ``suites/`` and in the order of a run. ``ci/docs`` generates it."""
 
 SYSTEM_ABSENT = "system-absent"
 """The ``cause`` of a result that was not evaluated because its system is not on the cluster."""
@@ -48,7 +44,7 @@ def built_in_nodes(folders: Iterable[Path]) -> dict[str, str]:
     nodes = {}
     for folder in folders:
         prefix = f"{folder.resolve()}/"
-        for check_id, relative in _node_index().items():
+        for check_id, relative in index_file.read()["nodes"].items():
             node = f"{suites}/{relative}"
             if node.startswith(prefix):
                 nodes[check_id] = f"{folder}/{node.removeprefix(prefix)}"
@@ -61,13 +57,6 @@ def bundled_nodes(suites: Collection[Path]) -> dict[str, str]:
     if has_third_party_systems():
         nodes |= Catalogue.of(suite / INDEX_FILE for suite in suites).nodes
     return nodes
-
-
-@cache
-def _node_index() -> dict[str, str]:
-    # The generator verifies both indexes at once, because each of them needs all checks to be imported.
-    index_freshness.require_current(NODE_INDEX.with_name("check_index.json"))
-    return dict(json.loads(NODE_INDEX.read_bytes()))
 
 
 def checks_by_id() -> Mapping[str, tuple[System, CheckFunction]]:

@@ -9,7 +9,6 @@ from __future__ import annotations
 import json
 import sys
 from datetime import UTC, date, datetime, time, timedelta
-from functools import cache
 from hashlib import sha256
 from pathlib import Path
 from typing import Any
@@ -17,7 +16,7 @@ from unittest.mock import patch
 
 import yaml
 
-from pytest_k8sha import __version__, rules
+from pytest_k8sha import __version__
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ProgramFailed
 from pytest_k8sha.core.model import ObjectRef, Verdict
@@ -44,6 +43,7 @@ from pytest_k8sha.reports.nightly.night import Night
 from pytest_k8sha.reports.nightly.night_index import NightIndex
 from pytest_k8sha.reports.nightly.outcome import NightOutcome
 from pytest_k8sha.reports.nightly.store import FolderStore
+from pytest_k8sha.rules import index_file
 from tests.unit.history_sample import CODES, IMAGE, REPLICAS, finding, result
 from tests.unit.reports.recovery import samples as recovery
 
@@ -350,7 +350,8 @@ def write_night(
     night = Night(
         FolderStore(folder / store), Baseline(), f"{started:%Y%m%d-%H%M%S}", [cluster["name"]]
     )
-    checks = [check for check in _checks() if full_size or check["id"] in {REPLICAS, COVERAGE}]
+    bundled = index_file.read()["checks"].values()
+    checks = [check for check in bundled if full_size or check["id"] in {REPLICAS, COVERAGE}]
 
     def observe(name: str, path: Path, _: Path | None) -> None:
         with Record(path, f"r{night.name}") as record:
@@ -377,11 +378,6 @@ def write_night(
 
     assert not index.errors
     return stored / f"record-{cluster['name']}.jsonl"
-
-
-@cache
-def _checks() -> list[dict[str, Any]]:
-    return json.loads(Path(rules.__file__).with_name("check_index.json").read_text())
 
 
 def _result(check: dict[str, Any], day: date) -> dict[str, Any]:

@@ -8,15 +8,17 @@ from typing import Any
 
 import click
 
-from pytest_k8sha.cli import catalog, console, options
+from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.results import recorded_run
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.registry import has_third_party_systems
 from pytest_k8sha.reports import searches
 from pytest_k8sha.reports.fixes import fix_plan, fix_text
 from pytest_k8sha.reports.model import ReportModel
 from pytest_k8sha.reports.problems import Problem, problem_lookup, problems
 from pytest_k8sha.reports.problems.cause_table import cause_table
 from pytest_k8sha.reports.screen import wrap
+from pytest_k8sha.rules import index_file
 from pytest_k8sha.rules.catalogue import Catalogue
 from pytest_k8sha.rules.check_index import installed_checks
 
@@ -138,9 +140,8 @@ def _catalogue(paths: Sequence[Path]) -> dict[str, dict[str, Any]]:
         entry = spec.as_dict()
         checks[spec.id] = {key: entry[key] for key in ("id", *_FIELDS)}
 
-    stored = catalog.index()
-    if stored:
-        return {**stored["lint_rules"], **checks}
+    if not has_third_party_systems():
+        return index_file.read()["lint_rules"] | checks
 
     from pytest_k8sha.rules.lint import reference
 

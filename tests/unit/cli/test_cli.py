@@ -15,7 +15,6 @@ import yaml
 from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import COMMANDS, GROUPS, app
-from pytest_k8sha.cli.catalog import mutants
 from pytest_k8sha.cli.checks.check_selection import Selection
 from pytest_k8sha.cli.checks.pytest_process import INI, QUIET, command_line, exit_code
 from pytest_k8sha.cli.checks.run import select
@@ -26,6 +25,7 @@ from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.hash_chain import Record
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.settings import Settings, bundled
+from pytest_k8sha.rules.mutants import named_checks
 from tests.beside import unreachable_url
 
 ROOT = Path(__file__).parents[3]
@@ -408,7 +408,7 @@ class TestCatalog:
     def test_mutants_name_only_existing_checks(self, catalog):
         known = {check["id"] for check in catalog}
 
-        checks_by_mutant = mutants(bundled("fixtures"))
+        checks_by_mutant = named_checks(bundled("fixtures"))
 
         assert [name for name, checks in checks_by_mutant.items() if set(checks) - known] == []
 

@@ -1,4 +1,4 @@
-"""The commands that only look something up import no checks and no large library, and their index is current."""
+"""The commands that only look something up import no checks and no large library."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from pytest_k8sha.cli import catalog
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.reports import screen
+from pytest_k8sha.rules import index_file, mutants
 from pytest_k8sha.rules.lint import reference
 from tests import example_system
 
@@ -75,15 +76,9 @@ def test_the_page_and_the_summary_need_no_client_and_no_pydantic() -> None:
     assert not imported(program, RECORD) & {*LARGE}
 
 
-def test_the_index_of_the_catalog_is_current() -> None:
-    """`ci/docs` generates it."""
-    catalogue = catalog.read()
-    current = {
-        "places": catalogue.places,
-        "mutants": catalogue.mutants,
-        "lint_rules": reference.descriptions(),
-    }
-    assert catalog.index() == current
+def test_the_index_has_what_importing_the_checks_gives() -> None:
+    catalogue = mutants.catalogue_of()
+    assert index_file.read()["lint_rules"] == reference.descriptions()
     assert json.loads(CliRunner().invoke(app, ["catalog", "--json"]).stdout) == json.loads(
         json.dumps(catalog.described(catalogue))
     )

@@ -37,14 +37,11 @@ test_history = include(history.check_history)
 PROGRAM = """
 import json
 from pathlib import Path
-from ci.generators.check_index import generate
-from pytest_k8sha.rules import check_index, index_freshness
+from pytest_k8sha.rules import index_file
+from pytest_k8sha.suites.index_builder import index_of
 
-# What ci/docs does, for a folder of suites that has only the new check.
-entries = json.loads(check_index.PATH.read_text()) + json.loads(generate(Path("project"), Path("suites")))
-check_index.PATH = Path("index.json")
-check_index.PATH.write_text(json.dumps(entries))
-index_freshness.EXEMPT.add(check_index.PATH)
+# What a checkout does after an edit, for a folder of suites that has only the new check.
+index_file.read()["checks"] |= index_of(Path("suites"), "project")["checks"]
 
 from click.testing import CliRunner
 from pytest_k8sha.cli.app import app

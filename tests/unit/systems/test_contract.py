@@ -12,13 +12,13 @@ from pkgutil import walk_packages
 import pytest
 
 from pytest_k8sha._compat.systems import POINTS
-from pytest_k8sha.cli import catalog
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.registry import TYPE_NAMES, ExtensionPoint, Lazy, System, systems
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.extension import AddOn, DatabaseSystem, FailoverTool, IngressSystem, StorageSystem
 from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.catalogue import SUITES, CheckSpec, spec_of
+from pytest_k8sha.rules.mutants import named_checks
 from pytest_k8sha.rules.system_checks import CHECKS
 from tests import example_system
 from tests.unit.test_architecture import NAMES
@@ -44,7 +44,7 @@ def extension_points() -> list[ExtensionPoint[object]]:
 
 @cache
 def checks_with_mutants(fixtures: Path) -> set[str]:
-    return {check for checks in catalog.mutants(fixtures).values() for check in checks}
+    return {check for checks in named_checks(fixtures).values() for check in checks}
 
 
 def checks_of(system: System) -> list[CheckSpec]:
