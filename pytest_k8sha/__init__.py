@@ -6,10 +6,7 @@ imports no client, no YAML and no HTTP.
 
 from __future__ import annotations
 
-import sys
 from typing import TYPE_CHECKING, Any
-
-from pytest_k8sha import _compat
 
 __version__ = "0.1.0"
 
@@ -77,8 +74,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.systems.helm.releases.release import ReleaseFailed as ReleaseFailed
 
     chaos_mesh = build
-    Executed = ExecResult
-    Users = TrafficStats
 
 
 _EXPORTS = {
@@ -98,14 +93,12 @@ _EXPORTS = {
     "Guest": "rules.tenancy.guests.model:Guest",
     "Probe": "faults.probes.availability:Probe",
     "TrafficStats": "clusters.methods.resilience_verbs:TrafficStats",
-    "Users": "clusters.methods.resilience_verbs:TrafficStats",  # its earlier name
     "FederationEngine": "disaster_recovery.multicluster.engines:FederationEngine",
     "Chaos": "plugin.fixture_support.chaos_fixture:Chaos",
     "Options": "plugin.options:Options",
     "Applier": "plugin.fixture_support.fixture_helpers:Applier",
     "Diagnostics": "plugin.fixture_support.fixture_helpers:Diagnostics",
     "ExecResult": "clusters.kube.streaming.execute:ExecResult",
-    "Executed": "clusters.kube.streaming.execute:ExecResult",  # its earlier name
     "Inconclusive": "core.errors:Inconclusive",
     "K8shaError": "core.errors:K8shaError",
     "NotEvaluated": "core.errors:NotEvaluated",
@@ -157,6 +150,3 @@ def __getattr__(name: str) -> Any:
 
 def __dir__() -> list[str]:
     return sorted([*__all__, "__version__"])
-
-
-_compat.install(sys.modules[__name__])

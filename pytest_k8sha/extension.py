@@ -146,6 +146,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.discovery.namespace_owners import (
         NamespaceManager as NamespaceManager,
     )
+    from pytest_k8sha.rules.tenancy.guests.access import Access as Access
     from pytest_k8sha.rules.tenancy.guests.model import GuestModel as GuestModel
     from pytest_k8sha.rules.tenancy.models.namespace import NamespaceModel as NamespaceModel
     from pytest_k8sha.rules.tenancy.models.operated import OperatedModel as OperatedModel
@@ -180,8 +181,6 @@ if TYPE_CHECKING:
     )
     from pytest_k8sha.suites.restore.volumes import ClaimSource
 
-    Outcome = WriteOutcome
-    TenantOrder = TenantSpec
     begin_fault = begin
     end_fault = end
 
@@ -202,7 +201,6 @@ _EXPORTS = {
     "selects": "core.kubernetes.selectors:selects",
     "Provider": "clusters.providers.base:Provider",
     "TenantSpec": "clusters.spec:TenantSpec",
-    "TenantOrder": "clusters.spec:TenantSpec",  # its earlier name
     "UndoHandler": "clusters.cleanup.undo:UndoHandler",
     "begin_fault": "clusters.cleanup.undo:begin",
     "end_fault": "clusters.cleanup.undo:end",
@@ -267,7 +265,6 @@ _EXPORTS = {
     "MetricsClient": "faults.probes.metric_sources:MetricsClient",
     "SqlRefused": "faults.probes.data_loss.stores:SqlRefused",
     "WriteOutcome": "faults.probes.data_loss.writes:WriteOutcome",
-    "Outcome": "faults.probes.data_loss.writes:WriteOutcome",  # its earlier name
     "Record": "faults.probes.data_loss.writes:Record",
     "AddressRange": "rules.address_ranges:AddressRange",
     "Membership": "rules.address_ranges:Membership",
@@ -290,6 +287,7 @@ _EXPORTS = {
     "Image": "rules.lint.for_systems.system_rules:Image",
     "LintRules": "rules.lint.for_systems.system_rules:LintRules",
     "TextFormat": "rules.lint.for_systems.text_files:TextFormat",
+    "Access": "rules.tenancy.guests.access:Access",
     "GuestModel": "rules.tenancy.guests.model:GuestModel",
     "NamespaceManager": "rules.tenancy.discovery.namespace_owners:NamespaceManager",
     "NetworkAddon": "rules.tenancy.network.addons:NetworkAddon",

@@ -3,7 +3,3 @@
 A test file imports the checks of one subject, and gives each a name: ``test_name = include(module.check)``. Follow the
 import to read a check. For tests that you can copy, start with ``test_scenarios.py`` of a suite.
 """
-
-from pytest_k8sha._compat import suite_modules
-
-suite_modules.install(__name__)  # keeps the imports of earlier test names working

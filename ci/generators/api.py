@@ -1,7 +1,6 @@
 """Generates docs/api.md, the API reference.
 
-Signatures and members are read from the source. They are therefore the same on every version of Python, and do not
-include the earlier names that `pytest_k8sha._compat` adds at run time.
+Signatures and members are read from the source. They are therefore the same on every version of Python.
 """
 
 from __future__ import annotations
@@ -30,9 +29,6 @@ MODULES = {
 }
 """The modules whose ``__all__`` is public."""
 
-EARLIER_NAMES = {"Executed", "Outcome", "TenantOrder", "Users"}
-"""Exported only so that earlier programs keep working and pass a type checker. The reference has the current names."""
-
 HEAD = """\
 # API reference
 
@@ -46,9 +42,8 @@ As in Django, the offered API is what this reference lists. Later releases keep 
 - the [check ids](checks.md), and the [cause codes](writing-checks.md) of findings;
 - the file formats: those that [`k8sha schema`](options.md#k8sha-schema) describes, and the files that a run stores.
 
-All other module paths and all message texts are private, and can change in any release. A name that was added after
-commit 89964010 is public only if this reference has it, even without a leading underscore. What the releases up to that
-commit let you import keeps working; see [upgrading](upgrading.md).
+All other module paths and all message texts are private, and can change in any release. A name is public only if this
+reference has it, even without a leading underscore.
 
 `ci/docs` generates this page from the code.
 """
@@ -65,12 +60,7 @@ Definition = ast.ClassDef | ast.FunctionDef | ast.Assign | ast.AnnAssign
 def offered() -> list[tuple[str, str]]:
     """Returns the module and the name of everything that users may import."""
     names = {module: import_module(module).__all__ for module in MODULES}
-    return [
-        (module, name)
-        for module in names
-        for name in sorted(names[module], key=str.lower)
-        if name not in EARLIER_NAMES
-    ]
+    return [(module, name) for module in names for name in sorted(names[module], key=str.lower)]
 
 
 def page() -> str:

@@ -19,7 +19,6 @@ from pydantic import (
     model_validator,
 )
 
-# Users' programs import these names from this module.
 from pytest_k8sha.clusters.expectations import Destination as Destination
 from pytest_k8sha.clusters.expectations import Expectations as Expectations
 from pytest_k8sha.clusters.expectations import Visitor as Visitor

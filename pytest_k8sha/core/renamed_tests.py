@@ -1,6 +1,6 @@
 """Translates between the node ids that the bundled checks had in earlier releases, and their current ones.
 
-Command lines, drills and records contain node ids. If you rename a test of ``suites/`` or move its file, add a row to
+Stored drills and records contain node ids. If you rename a test of ``suites/`` or move its file, add a row to
 ``renamed_tests.json``. The tests of one file must move together.
 """
 

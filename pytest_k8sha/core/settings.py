@@ -6,7 +6,6 @@ import os
 from dataclasses import dataclass
 from pathlib import Path
 
-from pytest_k8sha.core import renamed_tests
 from pytest_k8sha.core.errors import EnvironmentFailure
 
 DEFAULT_KUBERNETES = "1.36.3"
@@ -96,7 +95,7 @@ def bundled(*parts: str) -> Path:
     """
     package = Path(__file__).resolve().parents[1]
     for base in (package / "_data", package.parent):
-        path = renamed_tests.current_path(base.joinpath(*parts))
+        path = base.joinpath(*parts)
         if path.exists():
             return path
 

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.disaster_recovery.databases import operators
-from pytest_k8sha.disaster_recovery.databases.adapters import as_database
 from pytest_k8sha.disaster_recovery.databases.engine import Status
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase, TableConnection
 from pytest_k8sha.faults.probes.data_loss.writes import Record, WriteOutcome
@@ -60,7 +59,7 @@ class LeaderStore:
     """
 
     def __init__(self, system: Database, stack: ExitStack) -> None:
-        self.database = as_database(system)
+        self.database = system
         self._table = nonce("k8sha").replace("-", "_")
         stack.enter_context(self.database.temporary_tables([self._table]))
         stack.callback(self._await_election)

@@ -11,7 +11,6 @@ from __future__ import annotations
 import sys
 from collections.abc import Generator, Sequence
 from pathlib import Path
-from types import FunctionType
 from typing import Any
 
 import pytest
@@ -83,8 +82,6 @@ def _prepare_suites(config: pytest.Config) -> None:
     if bundled_suites.names_suites(config):
         from pytest_k8sha.plugin.collection.suite_files import UnselectedFiles
 
-        bundled_suites.resolve_earlier_node_ids(config)
-        bundled_suites.resolve_shell_pattern(config)
         config.pluginmanager.register(UnselectedFiles(config), "k8sha-unselected-files")
 
 
@@ -102,14 +99,6 @@ def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> pytest.Col
     from pytest_k8sha.plugin.collection.drill_items import DrillFile
 
     return DrillFile.from_parent(parent, path=file_path)
-
-
-@pytest.hookimpl(tryfirst=True)
-def pytest_pycollect_makeitem(collector: pytest.Collector, obj: object) -> None:
-    if type(obj) is FunctionType and hasattr(obj, "__k8sha_check__"):
-        from pytest_k8sha.plugin.collection.earlier_fixtures import redirect_renamed_fixtures
-
-        redirect_renamed_fixtures(collector, obj)
 
 
 @pytest.hookimpl(tryfirst=True)

@@ -10,7 +10,6 @@ import pytest
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.fleet import Fleet
     from pytest_k8sha.clusters.providers.base import Provider
-    from pytest_k8sha.disaster_recovery.databases.base import Plug
     from pytest_k8sha.disaster_recovery.databases.operators import DatabaseOperator
     from pytest_k8sha.disaster_recovery.multicluster.engines import Make
     from pytest_k8sha.faults.chaos.engines.registry import Engines
@@ -42,9 +41,9 @@ def pytest_k8sha_chaos_engines(config: pytest.Config) -> Engines:  # type: ignor
 
 
 @pytest.hookspec
-def pytest_k8sha_stateful_plugs(config: pytest.Config) -> Sequence[DatabaseOperator | Plug]:  # type: ignore[empty-body]
-    """Return callables that find additional stateful systems, such as databases:
-    `pytest_k8sha.disaster_recovery.databases.base`."""
+def pytest_k8sha_stateful_plugs(config: pytest.Config) -> Sequence[DatabaseOperator]:  # type: ignore[empty-body]
+    """Return additional operators, which find databases (see
+    `pytest_k8sha.disaster_recovery.databases.operators.DatabaseOperator`)."""
 
 
 @pytest.hookspec

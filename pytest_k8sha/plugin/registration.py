@@ -9,7 +9,6 @@ import pytest
 
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.runtime.pytest_command import TERMINAL_PLUGIN
-from pytest_k8sha.plugin.collection.earlier_node_ids import EarlierNodeIds
 from pytest_k8sha.plugin.collection.selection import Selection
 from pytest_k8sha.plugin.collection.suite_files import FileOrder
 from pytest_k8sha.plugin.collection.twin_checks import TwinChecks
@@ -39,7 +38,6 @@ def register(session: Session) -> None:
     manager.register(Signals(session), "k8sha-signals")
     manager.register(WarningsAsErrors(), "k8sha-warnings-as-errors")
     manager.register(Selection(), "k8sha-selection")
-    manager.register(EarlierNodeIds(), "k8sha-earlier-node-ids")
     manager.register(FileOrder(), "k8sha-file-order")
     manager.register(Verdicts(session), "k8sha-verdicts")
     manager.register(MessageMasks(session), "k8sha-message-masks")

@@ -23,11 +23,9 @@ from pytest_k8sha.reports.labels import headline, judged, judged_on, plural
 from pytest_k8sha.reports.not_checked import gaps
 from pytest_k8sha.reports.overview import releases
 from pytest_k8sha.reports.overview.changes import accepted, changes
-from pytest_k8sha.reports.overview.entries import COMMAND_ROWS as COMMAND_ROWS
 from pytest_k8sha.reports.overview.entries import Entries
 from pytest_k8sha.reports.overview.entries import reference as reference
 from pytest_k8sha.reports.overview.footer import FOOTER_ROWS, Footer
-from pytest_k8sha.reports.overview.measured_outages import OUTAGES as OUTAGES
 from pytest_k8sha.reports.overview.measured_outages import outages as outages
 from pytest_k8sha.reports.overview.measured_outages import outages_part
 from pytest_k8sha.reports.overview.notices import Notices
@@ -58,8 +56,6 @@ ENTRIES = 10
 """The most entries of the to-do list that are shown."""
 CLUSTERS = 3
 """The most lines of totals by cluster."""
-ADD_ONS = 8
-"""A limit of earlier releases, kept for programs that import it."""
 
 
 def arguments_for(records: Iterable[Path], options: Iterable[str] = ()) -> str:

@@ -254,7 +254,7 @@ class Catalogue:
             if folder.is_dir():
                 paths = sorted(folder.rglob("test_*.py"), key=run_order)
             else:
-                paths = [renamed_tests.current_path(folder)]
+                paths = [folder]
 
             for path in paths:
                 catalogue._read(path)

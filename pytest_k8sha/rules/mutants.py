@@ -394,26 +394,9 @@ def read_only(mutants: Mapping[str, Mutant], checks: Mapping[str, CheckSpec]) ->
     return selected
 
 
-class _Mutants(dict[str, Mutant]):
-    """Mutants by ``SUITE/NAME``. A renamed mutant is listed once, and is also found by the name of its earlier file."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.by_file_name: dict[str, Mutant] = {}
-
-    def __missing__(self, name: str) -> Mutant:
-        return self.by_file_name[name]
-
-    def __contains__(self, name: object) -> bool:
-        return super().__contains__(name) or name in self.by_file_name
-
-    def get(self, name: str, default: Any = None, /) -> Any:
-        return super().get(name) or self.by_file_name.get(name, default)
-
-
 def _read(suites_by_file: Mapping[Path, str]) -> dict[str, Mutant]:
     problems: list[FileProblem] = []
-    mutants = _Mutants()
+    mutants: dict[str, Mutant] = {}
     for file, suite in suites_by_file.items():
         try:
             mutant = models.load(
@@ -426,7 +409,6 @@ def _read(suites_by_file: Mapping[Path, str]) -> dict[str, Mutant]:
         mutant.name = mutant.name or file.stem
         mutant.suite = mutant.suite or suite
         mutants[f"{mutant.suite}/{mutant.name}"] = mutant
-        mutants.by_file_name[f"{mutant.suite}/{file.stem}"] = mutant
 
     if problems:
         raise FileProblems(problems)

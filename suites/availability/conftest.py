@@ -249,10 +249,3 @@ def whatif(_k8sha: Session, cluster: Cluster) -> WhatIf:
 @pytest.fixture(scope="session")
 def _copy_binaries(_k8sha: Session, cluster: Cluster, whatif: WhatIf) -> None:  # noqa: ARG001 - it opts in
     _k8sha.copies.install(cluster)
-
-
-# The names of earlier releases, for users' tests in this folder.
-present = current_inventory
-demands = thresholds
-look_again = read_inventory
-finders = ingress_finders

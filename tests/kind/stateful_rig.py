@@ -19,7 +19,7 @@ from pytest_k8sha.disaster_recovery.databases.operators import await_primary
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.systems.postgres import SYSTEM as POSTGRES_SYSTEM
-from pytest_k8sha.systems.postgres.database import Postgres, PostgresDatabase, PostgresPlug
+from pytest_k8sha.systems.postgres.database import Postgres, PostgresDatabase, PostgresOperator
 from tests import detection
 from tests.kind import serving_rig
 from tests.kind.databases.database_trials import Trials
@@ -79,7 +79,7 @@ def secured(database: PostgresDatabase) -> bool:
 
 def system(cluster: Cluster, space: str) -> Postgres:
     """The one database of a namespace."""
-    (found,) = PostgresPlug().find(cluster, [space])
+    (found,) = PostgresOperator().discover(cluster, [space])
     assert isinstance(found, Postgres)
     return found
 

@@ -13,8 +13,8 @@ class Cart:
     def __str__(self): return "Redis shop/cart"
 
 class Redis:
-    sort, marks = "Redis", "app=redis"
-    def find(self, cluster, namespaces=()): return [Cart()] if "shop" in namespaces else []
+    engine, selector = "Redis", "app=redis"
+    def discover(self, cluster, namespaces=()): return [Cart()] if "shop" in namespaces else []
 
 class Pool:
     kind = "DiskPool"
@@ -27,11 +27,11 @@ def pytest_k8sha_ingress_finders(config): return [behind_the_wall]
 """
 
 TESTS = """
-from suites.availability.conftest import databases, finders, namespaces, storage_systems
+from suites.availability.conftest import databases, ingress_finders, namespaces, storage_systems
 
 def test_a_database(databases): assert [str(one) for one in databases] == ["Redis shop/cart"]
 def test_storage(storage_systems): assert [one.kind for one in storage_systems] == ["DiskPool"]
-def test_a_gate(finders): assert [one.__name__ for one in finders] == ["behind_the_wall"]
+def test_a_gate(ingress_finders): assert [one.__name__ for one in ingress_finders] == ["behind_the_wall"]
 """
 
 

@@ -103,8 +103,8 @@ def imports(path):
 
 
 def test_there_are_at_most_twelve_packages():
-    """Besides `_compat` and `_data`. The order of their imports is in ``[tool.importlinter]`` of pyproject.toml."""
-    packages = {path.parent.name for path in PACKAGE.glob("*/__init__.py")} - {"_compat", "_data"}
+    """Besides `_data`. The order of their imports is in ``[tool.importlinter]`` of pyproject.toml."""
+    packages = {path.parent.name for path in PACKAGE.glob("*/__init__.py")} - {"_data"}
 
     assert len(packages) <= 12
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha.core.runtime import processes
-from tests.unit.compat import record, surface
+from tests.unit.compat import record
 
 ROOT = Path(__file__).parents[2]
 PAGES = [*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md")]
@@ -83,11 +83,3 @@ def test_the_api_reference_lists_what_examples_import() -> None:
         for name in record.imported(path)
     }
     assert {name: path for name, path in shown.items() if name not in offered} == {}
-
-
-def test_a_release_records_its_api_reference() -> None:
-    """Each name of the reference imports, and the listing that later releases are tested against has only those."""
-    listing = record.reference_names(ROOT, surface)
-    assert "wait" in listing["pytest_k8sha:Cluster"]["methods"]
-    assert "pytest_k8sha.extension:System" in listing
-    assert "pytest_k8sha.cli.app:App" not in listing

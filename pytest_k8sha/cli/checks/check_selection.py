@@ -7,7 +7,6 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from pytest_k8sha.core import renamed_tests
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.core.registry import has_third_party_systems
 from pytest_k8sha.core.settings import bundled
@@ -68,9 +67,8 @@ def select(
             selection.paths.append(str(suite_paths[argument]))
         elif ID_PATTERN.fullmatch(argument) or _GROUP.fullmatch(argument):
             ids.append(argument)
-        elif renamed_tests.current_path(Path(argument.partition("::")[0])).exists():
-            current = renamed_tests.current_argument(argument, Path.cwd(), bundled("suites"))
-            selection.paths.append(current)
+        elif Path(argument.partition("::")[0]).exists():
+            selection.paths.append(argument)
             selection.bundled = False
         else:
             raise UsageError(

@@ -17,9 +17,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.reports.exceptions import Exceptions, Rule
     from pytest_k8sha.reports.model import ReportModel
 
-WORST = 5
-WIDTH = 300
-"""Limits of the summary of earlier releases, kept for programs that import them."""
 OTHER_ROWS = 7
 """The rows of the screen that the progress lines and pytest take, and a line of a calling script."""
 _HIDDEN_SHOWN = 3
@@ -131,7 +128,6 @@ class RunOutcome:
     def show(
         self,
         *,
-        by_id: bool = False,  # noqa: ARG002 - existing callers pass it
         code: int = 0,
         details: bool = False,
         arguments: str = "",
@@ -139,7 +135,6 @@ class RunOutcome:
         listed: ReportModel | None = None,
     ) -> None:
         """Prints the result. ``code`` is the command's exit code, and ``arguments`` select this run in other commands.
-        ``by_id`` is ignored: the record says which checks the user selected.
 
         ``listed`` is the run as it was when its list was printed. Only what follows the list is printed then.
         """

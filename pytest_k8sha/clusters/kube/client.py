@@ -23,7 +23,7 @@ from pytest_k8sha.clusters.kube.listing import failed_lists
 from pytest_k8sha.clusters.kube.resources import Resource
 from pytest_k8sha.clusters.kube.transport import responses
 from pytest_k8sha.clusters.kube.transport.connection import Connection, Connector, private_file
-from pytest_k8sha.clusters.kube.transport.responses import ApiResponse as ApiResponse
+from pytest_k8sha.clusters.kube.transport.responses import ApiResponse
 from pytest_k8sha.clusters.kube.transport.retries import Retries
 from pytest_k8sha.core.errors import ApiError, Inconclusive, TransportError
 

@@ -17,7 +17,6 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, WaitTimeout
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually, wait_at_most
-from pytest_k8sha.disaster_recovery.databases.adapters import as_database
 from pytest_k8sha.disaster_recovery.databases.clients import (
     EndpointClient,
     PrimaryReader,
@@ -130,7 +129,6 @@ class ConcurrentWrites:
     _tables: ExitStack = field(default_factory=ExitStack, init=False, repr=False, compare=False)
 
     def __enter__(self) -> Self:
-        self.system = as_database(self.system)
         self.leader = primary_of(self.system)
         if isinstance(self.system, PodDatabase):
             statuses, _ = self.system.statuses()

@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from typing import TYPE_CHECKING, Protocol
 
-from pytest_k8sha.core.errors import Inconclusive, K8shaError
+from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.disaster_recovery.databases import discovery
-from pytest_k8sha.disaster_recovery.databases.adapters import as_operator
 from pytest_k8sha.disaster_recovery.databases.database import ELECTION_TIMEOUT as ELECTION_TIMEOUT
 from pytest_k8sha.disaster_recovery.databases.database import Connection as Connection
 from pytest_k8sha.disaster_recovery.databases.database import Database as Database  # noqa: TC001 - a public name of this module
@@ -56,16 +55,16 @@ DATABASE_OPERATORS: ExtensionPoint[DatabaseOperator] = ExtensionPoint(
 )
 
 
-def registered(extra: Iterable[object] = ()) -> list[DatabaseOperator]:
-    """Returns the registered operators followed by ``extra``, which may also have the protocol of earlier releases."""
-    return [as_operator(operator, Inconclusive) for operator in (*DATABASE_OPERATORS, *extra)]
+def registered(extra: Iterable[DatabaseOperator] = ()) -> list[DatabaseOperator]:
+    """Returns the registered operators followed by ``extra``."""
+    return [*DATABASE_OPERATORS, *extra]
 
 
 def discover(
     cluster: Cluster,
     namespaces: Collection[str],
     entries: Iterable[NamedDatabase] = (),
-    extra: Iterable[object] = (),
+    extra: Iterable[DatabaseOperator] = (),
 ) -> list[Database]:
     """Returns the databases in the namespaces: those that the plan names, those that the registered operators and
     ``extra`` find, and those in the remaining pods. A pod belongs to only one."""

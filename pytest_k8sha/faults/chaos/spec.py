@@ -568,7 +568,3 @@ def experiment_spec(name: str, action: str, **spec: Any) -> ExperimentSpec:
     return ExperimentSpec.model_validate(
         {"metadata": {"name": name}, "spec": {"action": action, **spec}}
     )
-
-
-# Names of earlier releases.
-Order = ExperimentSpec

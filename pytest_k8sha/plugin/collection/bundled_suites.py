@@ -6,7 +6,6 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.core import renamed_tests
 from pytest_k8sha.core.settings import bundled
 
 PACKAGE = "pytest_k8sha.suites"
@@ -28,7 +27,7 @@ def _resolve(argument: str) -> str:
 
     names = module.removeprefix(PACKAGE).split(".")
     folder = bundled("suites").joinpath(*names)
-    for path in (folder, renamed_tests.current_path(folder.with_suffix(".py"))):
+    for path in (folder, folder.with_suffix(".py")):
         if path.exists():
             return f"{path}{separator}{test}"
 
@@ -37,41 +36,6 @@ def _resolve(argument: str) -> str:
         f"not a bundled suite or one of its test files: {module!r}; "
         f"use {PACKAGE}.SUITE, where SUITE is one of {', '.join(suites)}"
     )
-
-
-def resolve_earlier_node_ids(config: pytest.Config) -> None:
-    """Replaces each argument that names a bundled test or file as an earlier release did."""
-    start = config.invocation_params.dir
-    suites = bundled("suites")
-    current = [renamed_tests.current_argument(argument, start, suites) for argument in config.args]
-    if current != config.args:
-        config.args = list(dict.fromkeys(current))  # a test can be there under both names
-
-
-def resolve_shell_pattern(config: pytest.Config) -> None:
-    """Replaces what a shell makes of ``SUITE/test_*.py`` with the suite's folder.
-
-    In earlier releases that pattern was the whole suite. It misses the packages, so a run could pass without most
-    of its checks.
-    """
-    paths = _paths(config)
-    files = {
-        path for path, argument in zip(paths, config.args, strict=True) if "::" not in argument
-    }
-
-    whole_suites = set()
-    for suite in bundled("suites").iterdir():
-        has_packages = any(suite.glob("*/test_*.py"))
-        if has_packages and files.issuperset(suite.glob("test_*.py")):
-            whole_suites.add(suite)
-    if not whole_suites:
-        return
-
-    arguments = []
-    for path, argument in zip(paths, config.args, strict=True):
-        containing = whole_suites.intersection(path.parents)
-        arguments.append(str(containing.pop()) if containing else argument)
-    config.args = list(dict.fromkeys(arguments))
 
 
 def suite_of(file: Path) -> str:

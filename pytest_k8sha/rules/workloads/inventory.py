@@ -20,7 +20,6 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.workloads import owners, starting
 from pytest_k8sha.rules.workloads.model import Inventory, Workload
 from pytest_k8sha.rules.workloads.namespaces import has_own_name, is_managed
-from pytest_k8sha.rules.workloads.starting import LATE_PODS as LATE_PODS
 from pytest_k8sha.rules.workloads.starting import YOUNG as YOUNG
 from pytest_k8sha.rules.workloads.workload import KINDS as KINDS
 

@@ -477,9 +477,8 @@ def gateway(obj: Object, scope: Scope) -> Iterator[Finding]:
 def _services_of_gateway(obj: Object, scope: Scope) -> list[Object]:
     """Returns the Services in front of the pods that a Gateway selects."""
     selector = spec_of(obj).get("selector") or {}
-    pods = getattr(scope, "pods", ())  # a caller from an earlier release may pass None
     services = []
-    for pod in pods:
+    for pod in scope.pods:
         if selector and selector.items() <= pod.labels.items():
             candidates = scope.by_name("", "Service", pod.namespace).values()
             services += [service for service in candidates if pod.is_selected_by(service)]

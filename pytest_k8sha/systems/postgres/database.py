@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, ExitStack, closing
+from contextlib import AbstractContextManager, closing
 from dataclasses import dataclass, replace
 from functools import partial
 from secrets import token_hex
@@ -15,11 +15,10 @@ from pytest_k8sha.disaster_recovery.databases import operators
 from pytest_k8sha.disaster_recovery.databases.engine import Endpoint, Login, Session
 from pytest_k8sha.disaster_recovery.databases.pod_database import STATEMENT_TIMEOUT, group_of
 from pytest_k8sha.extension import DatabaseOperator, Engine, RestorableDatabase, labels_of
-from pytest_k8sha.faults.probes.data_loss.stores import SqlStore
 from pytest_k8sha.rules.workloads.inventory import is_judged
-from pytest_k8sha.systems.postgres.psql import TIMEOUT, Psql
+from pytest_k8sha.systems.postgres.psql import Psql
 from pytest_k8sha.systems.postgres.scratch import scripts
-from pytest_k8sha.systems.postgres.session import TIMELINE, PostgresSession
+from pytest_k8sha.systems.postgres.session import PostgresSession
 from pytest_k8sha.systems.postgres.tables import read_server
 
 if TYPE_CHECKING:
@@ -32,11 +31,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.extension import (
         Cluster,
         Object,
-        Record,
         Replication,
         Server,
         Status,
-        WriteOutcome,
     )
 
 
@@ -58,37 +55,6 @@ POSTGRES_FAMILIES: ExtensionPoint[Family] = ExtensionPoint("DatabaseSystem.famil
 CITUS = "citus-group"
 """The label that Patroni uses to distinguish the groups of a Citus cluster, which share one name (docs/citus.rst,
 kubernetes/citus_k8s.yaml). Each group has its own leader. Group 0 is the coordinator."""
-
-
-class PostgresConnection:
-    """A connection to one server, primary or not. Implements `disaster_recovery.databases.operators.Connection`.
-
-    ``open_reader`` returns another session for `read`, which may take longer than a write.
-    """
-
-    def __init__(
-        self, sql: Psql, table: str, open_reader: Callable[[], Psql] | None = None
-    ) -> None:
-        self._sql = sql
-        self._table = table
-        self._open_reader = open_reader
-        self.store = SqlStore(sql, table, returning=TIMELINE)
-
-    def write(self, seq: int, payload: bytes) -> WriteOutcome:
-        return self.store.write(seq, payload)
-
-    def read(self) -> list[Record]:
-        if self._open_reader is None:
-            return self.store.read()
-        with self._open_reader() as sql:
-            return SqlStore(sql, self._table).read()
-
-    def term(self, seq: int) -> str:
-        """Returns the timeline on which a write was acknowledged, or "" if that is unknown."""
-        return self.store.returned.get(seq, "")
-
-    def close(self) -> None:
-        self._sql.close()
 
 
 class PostgresDatabase(RestorableDatabase):
@@ -218,7 +184,6 @@ class Postgres(PostgresDatabase):
         self.family = family
         self.server = server
         self.citus_group = citus_group
-        self._prepared = ExitStack()
 
     def __str__(self) -> str:
         name = f"PostgreSQL {self.namespace}/{self.name}"
@@ -257,37 +222,6 @@ class Postgres(PostgresDatabase):
             "containers": {group_of(pod): self.server for pod in self.pods()},
         }
 
-    # Methods of earlier releases.
-
-    def leader(self) -> str:
-        return operators.primary_of(self)
-
-    def await_leader(self, within: float = 10.0) -> str:
-        return operators.await_primary(self, within)
-
-    def guarded(self) -> bool:
-        return self.is_synchronous()
-
-    def prepare(self, tables: Sequence[str]) -> None:
-        self._prepared.enter_context(self.temporary_tables(tables))
-
-    def clear(self) -> None:
-        self._prepared.close()
-
-    def seat(self, member: str, table: str) -> PostgresConnection:
-        return PostgresConnection(
-            self.sql(member, timeout=TIMEOUT), table, lambda: self.sql(member)
-        )
-
-    def read(self, table: str) -> list[Record]:
-        return operators.read_table(self, table)
-
-    def verify(self, within: float) -> dict[str, str]:
-        return {
-            **dict.fromkeys(sorted({*self.members()} - {self.leader()}), ""),
-            **self.lagging(within),
-        }
-
 
 class PostgresOperator:
     """Finds PostgreSQL clusters by the labels that their operators set on pods. Implements `DatabaseOperator`."""
@@ -312,19 +246,6 @@ class PostgresOperator:
                     databases.setdefault((namespace, name, family.name, citus_group), database)
 
         return [databases[key] for key in sorted(databases)]
-
-
-class PostgresPlug:
-    """`PostgresOperator` with the protocol of earlier releases."""
-
-    sort = PostgresOperator.engine
-
-    @property
-    def marks(self) -> str:
-        return PostgresOperator().selector
-
-    def find(self, cluster: Cluster, namespaces: Collection[str] = ()) -> list[Postgres]:
-        return PostgresOperator().discover(cluster, namespaces)
 
 
 DATABASE_OPERATORS: list[DatabaseOperator] = [PostgresOperator()]

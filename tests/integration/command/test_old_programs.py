@@ -1,4 +1,4 @@
-"""What was written for version 0.1.0, or by it, and needs a cluster works on one as it did."""
+"""Programs that follow the manual of version 0.1.0, and the files that it stored, work on a cluster."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def test_a_project_with_plugins_of_its_own(
     shutil.copytree(PROGRAMS / "cluster", pytester.path, dirs_exist_ok=True)
     fleet = pytester.path / "fleet.yaml"
     fleet.write_text(fleet.read_text().replace("${kubeconfig}", str(local_cluster.kubeconfig)))
-    bundled = ROOT / "suites" / "availability" / "test_stateful.py"
+    bundled = ROOT / "suites" / "availability" / "stateful" / "test_stateful.py"
     result = pytester.runpytest_subprocess(
         *LIGHT,
         "--k8sha-fleet=fleet.yaml",

@@ -176,4 +176,4 @@ def test_replacement_after_a_loss(plane: ControlPlane, random: Random) -> None:
         spread_workload(random, f"r{n}", namespace, f"z{random.randint(2, 4)}") for n in range(100)
     ]
     results = spread.replaceable(Inventory(cases, nodes=nodes([])))
-    schedule(plane, "spread: replacement", cases, [bool(result.ok) for result in results])
+    schedule(plane, "spread: replacement", cases, [result.is_passed for result in results])

@@ -368,7 +368,7 @@ def test_autoscalers(plane: ControlPlane, random: Random) -> None:
         scaled = plane.by_name("Deployment", namespace)
         return [scaled[scaler["metadata"]["name"]]["spec"]["replicas"] for scaler in working]
 
-    ours = [result.ok for result in references.autoscalers(inventory, real=False)]
+    ours = [result.is_passed for result in references.autoscalers(inventory, real=False)]
     working = [scaler for scaler, ok in zip(inventory.autoscalers, ours, strict=True) if ok]
     plane.compare("autoscalers: metrics", cases, ours, active)
     left = numbers(

@@ -394,15 +394,22 @@ def test_trials_leave_out_the_pods_of_operators(lab: Lab) -> None:
     assert {f.subject for f in judge.findings} == {"Cluster pg-three/db", "Rollout argo/cart"}
 
 
+FIELDS = {
+    kind: paths
+    for operator in operators.WORKLOAD_OPERATORS
+    for kind, paths in operator.fields.items()
+}
+
+
 @pytest.mark.usefixtures("results")
-@pytest.mark.parametrize("kind", operators.FIELDS, ids="/".join)
+@pytest.mark.parametrize("kind", FIELDS, ids="/".join)
 def test_remedies_name_fields_that_the_crds_have(lab: Lab, kind: tuple[str, str]) -> None:
     """Each path is in the schema of the operator's resource."""
     definitions = lab.cluster.resource("apiextensions.k8s.io/v1", "CustomResourceDefinition").list()
     [spec] = [
         d["spec"] for d in definitions if (d["spec"]["group"], d["spec"]["names"]["kind"]) == kind
     ]
-    for path in operators.FIELDS[kind].values():
+    for path in FIELDS[kind].values():
         schema = spec["versions"][0]["schema"]["openAPIV3Schema"]
         for key in path.split("."):
             assert key in schema["properties"], path

@@ -248,7 +248,9 @@ def test_stopped_backups_and_unsafe_pools_fail(results: dict[str, Result]) -> No
 @pytest.mark.usefixtures("results")
 def test_drift_reads_the_optional_kinds_that_are_served(lab: Lab) -> None:
     """Routes are compared by default; Rollouts, which this cluster does not serve, cause no error."""
-    reading = drift.gather({"lab": lab.cluster}, drift.USUAL, "shop", optional=drift.OPTIONAL)
+    reading = drift.gather(
+        {"lab": lab.cluster}, drift.USUAL, "shop", optional=drift.optional_kinds()
+    )
     assert {"HTTPRoute", "GRPCRoute", "Service"} <= {obj["kind"] for obj in reading.objects["lab"]}
 
 

@@ -16,6 +16,7 @@ from click.testing import CliRunner
 from pytest_k8sha import reports
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube.listing.data_keys import list_keys
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.patches import merge
 from pytest_k8sha.core.model import Impact, Run, Verdict, nonce
@@ -206,7 +207,7 @@ def test_the_run_does_not_remember_secret_values(site: Site) -> None:
     run = Run(id="reader", owner="test", expires=0)
     assert site.verdict(restarts.check_secrets, "good", Impact.OBSERVE, run) is Verdict.PASSED
     assert not run.secret_values
-    assert restarts.list_keys(site.cluster.client, "Secret")[0]["data"] == {"password": ""}
+    assert list_keys(site.cluster.client, "Secret")[0]["data"] == {"password": ""}
 
 
 @pytest.mark.parametrize(

@@ -20,6 +20,7 @@ from pytest_k8sha.core.model import LABEL_EXPIRES, LABEL_OWNER, LABEL_RUN, nonce
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
+from pytest_k8sha.disaster_recovery.databases.database import await_primary, primary_of
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.mutants import Mutant
@@ -102,7 +103,7 @@ class Vault:
         """Users write to a table for the time of the block."""
 
         def visit(over: threading.Event) -> None:
-            with self.database.sql(self.database.leader(), "shop") as sql:
+            with self.database.sql(primary_of(self.database), "shop") as sql:
                 while not over.wait(0.1):
                     for statement in BUSY:
                         sql(statement)
@@ -153,7 +154,7 @@ def vault(kind_cluster: Cluster, postgres_image: str) -> Iterator[Vault]:
     stateful_rig.begin(cluster, [alone], postgres_image)
     stateful_rig.ready(cluster, [alone])
     database = stateful_rig.system(cluster, space)
-    leader = database.await_leader(60)
+    leader = await_primary(database, 60)
     with database.sql(leader) as sql:
         sql("CREATE DATABASE shop")
     with database.sql(leader, "shop") as sql:

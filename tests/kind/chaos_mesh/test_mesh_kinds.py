@@ -14,11 +14,11 @@ import pytest
 import yaml
 
 from pytest_k8sha.core.errors import ApiError, K8shaError, NotEvaluated, UsageError
+from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.engine import Observation, Plan
 from pytest_k8sha.faults.chaos.lint.linter import Linter
 from pytest_k8sha.faults.chaos.manifests import spec_from_manifest as as_order
-from pytest_k8sha.systems.chaos_mesh import SYSTEM as CHAOS_MESH_SYSTEM
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION
 from pytest_k8sha.systems.chaos_mesh.engine import ChaosMesh
 from pytest_k8sha.systems.chaos_mesh.lint import schemas
@@ -27,7 +27,7 @@ from pytest_k8sha.systems.chaos_mesh.manifest import MeshObject
 from tests.kind.chaos_mesh import mesh_daemon
 from tests.kind.chaos_mesh.mesh_rig import Stage, chaos
 
-FIXTURES = CHAOS_MESH_SYSTEM.fixtures
+FIXTURES = bundled("fixtures", "chaos")
 
 NSEXEC = "libnsenter.so"
 """Comes with Chaos Mesh's own nsexec. A script that calls nsenter does not forward the signal that ends a stressor."""

@@ -44,7 +44,10 @@ def deployed(cluster: Cluster, mutant: Mutant, image: str) -> Iterator[str]:
     namespace = mutant.name
     cluster.apply(
         mutant.changed(
-            manifests.load([SYSTEM.fixtures / "servers.yaml"], {"minio": image, "space": namespace})
+            manifests.load(
+                [bundled("fixtures", "workloads", "minio.yaml")],
+                {"minio": image, "space": namespace},
+            )
         )
     )
     try:

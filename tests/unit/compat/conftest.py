@@ -1,4 +1,4 @@
-"""The listings of earlier releases. The programs are run by tests, and are none of this run's own."""
+"""The listing of the release. The programs are run by tests, and are none of this run's own."""
 
 import gzip
 import json
@@ -8,7 +8,7 @@ import pytest
 
 collect_ignore = ["programs"]
 
-RELEASES = ("b78736c", "04b5516", "baba65ff", "bfd37659", "89964010")
+RELEASES = ("652366b7e",)
 
 
 @pytest.fixture(scope="session", params=RELEASES)

@@ -20,8 +20,9 @@ def readers() -> dict[str, Callable[[Path], Any]]:
     from pytest_k8sha.disaster_recovery.multicluster import federation
     from pytest_k8sha.faults.chaos import files
     from pytest_k8sha.rules import mutants
-    from pytest_k8sha.rules.tenancy import mapping, prices
+    from pytest_k8sha.rules.tenancy.discovery import mapping
     from pytest_k8sha.rules.tenancy.models.registry import Models
+    from pytest_k8sha.rules.tenancy.resource_usage import prices
 
     return {
         "fleet.yaml": lambda path: spec.from_file(path, Registry(), Models()),

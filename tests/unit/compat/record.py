@@ -1,17 +1,13 @@
-"""Records the public surface of a release, for `test_surface.py` and `test_names.py`.
+"""Records what the manual of a release shows, for `test_surface.py`.
 
-    python tests/unit/compat/record.py [--all-names] CHECKOUT tests/unit/compat/releases/COMMIT.json.gz
+    python tests/unit/compat/record.py CHECKOUT tests/unit/compat/releases/COMMIT.json.gz
 
 CHECKOUT is a folder with the files of that release. Read a listing with ``zless``: it has one line for each name.
-
-It records the names of the API reference. The releases up to 89964010 offered every name without an underscore, and
-were recorded with ``--all-names``.
 """
 
 from __future__ import annotations
 
 import argparse
-import ast
 import gzip
 import json
 import os
@@ -19,39 +15,9 @@ import re
 import subprocess  # noqa: TID251 - the package's own helper differs between releases
 import sys
 import tomllib
-from contextlib import suppress
 from importlib import import_module
 from pathlib import Path
 from tempfile import TemporaryDirectory
-
-SCOPES = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
-NOT_OFFERED = {"__main__", "_moved", "_compat"}
-
-
-def defined(body):
-    """The names that statements define at the top level of a module. An import counts only as ``import x as x``."""
-    for node in body:
-        if isinstance(node, SCOPES):
-            yield node.name
-        elif isinstance(node, ast.Assign | ast.AnnAssign):
-            yield from (
-                part.id
-                for target in getattr(node, "targets", None) or [node.target]
-                for part in ast.walk(target)
-                if isinstance(part, ast.Name) and isinstance(part.ctx, ast.Store)
-            )
-        elif isinstance(node, ast.ImportFrom):
-            yield from (alias.name for alias in node.names if alias.asname == alias.name)
-        elif isinstance(node, ast.If | ast.Try):
-            yield from defined([*node.body, *node.orelse])
-
-
-def modules(checkout):
-    """Each module of the package with its file. The tables of earlier names are not an interface."""
-    for path in sorted((checkout / "pytest_k8sha").rglob("*.py")):
-        parts = path.relative_to(checkout).with_suffix("").parts
-        if all(part.isidentifier() for part in parts) and not NOT_OFFERED & {*parts}:
-            yield ".".join(parts).removesuffix(".__init__"), path
 
 
 def imported(path):
@@ -62,58 +28,6 @@ def imported(path):
         yield from (
             f"{module}:{name}" for name in re.findall(r"(?:^|[(,])\s*([a-zA-Z]\w*)", listed)
         )
-
-
-def shown(checkout):
-    """What the manual, the examples and the suites import, which a module may itself have imported."""
-    paths = [
-        path
-        for folder in ("docs", "examples", "fixtures", "suites")
-        for path in (checkout / folder).rglob("*.*")
-    ]
-    for path in [
-        checkout / "README.md",
-        *(path for path in paths if path.suffix in {".md", ".py"}),
-    ]:
-        yield from imported(path)
-
-
-def aliases(checkout):
-    """The earlier names that the release still offered."""
-    if not (checkout / "pytest_k8sha/_moved/names.py").exists():
-        return
-    moved = import_module("pytest_k8sha._moved.modules").MODULES
-    renamed = import_module("pytest_k8sha._moved.names").NAMES
-    earlier = {new: old for old, new in moved.items()}
-    yield from (f"pytest_k8sha.{module}" for module in moved)
-    yield from (
-        f"pytest_k8sha.{earlier.get(module, module)}:{name}"
-        for module in renamed
-        for name in renamed[module]
-    )
-
-
-def reference_names(checkout, surface):
-    """The names of the API reference."""
-    paths = sorted(set(imported(checkout / "docs" / "api.md")))
-    return {path: surface.describe(surface.resolve(path)) for path in paths}
-
-
-def all_names(checkout, surface):
-    """Every name without an underscore."""
-    listing = {}
-    for name, path in modules(checkout):
-        module = import_module(name)
-        listing[name] = {}
-        for member in sorted(
-            {*defined(ast.parse(path.read_text("utf-8")).body), *getattr(module, "__all__", ())}
-        ):
-            if not member.startswith("_") and hasattr(module, member):
-                listing[f"{name}:{member}"] = surface.describe(getattr(module, member))
-    for path in sorted(set(shown(checkout)) - set(listing)):
-        with suppress(ImportError):
-            listing[path] = surface.describe(surface.resolve(path))
-    return {path: {} for path in aliases(checkout)} | listing
 
 
 def listed_by_pytest(checkout, option):
@@ -130,15 +44,11 @@ def interfaces(checkout, surface):
     options = surface.Options()
     schema, settings = (
         import_module("pytest_k8sha.cli.schema"),
-        import_module("pytest_k8sha.settings"),
+        import_module("pytest_k8sha.core.settings"),
     )
-    hooks = next(
-        vars(import_module(name))
-        for name, path in modules(checkout)
-        if path.stem in {"hookspecs", "newhooks"}
-    )
+    hooks = vars(import_module("pytest_k8sha.plugin.hookspecs"))
     checks = (
-        import_module("pytest_k8sha.checks.catalogue").Catalogue.of([checkout / "suites"]).checks
+        import_module("pytest_k8sha.rules.catalogue").Catalogue.of([checkout / "suites"]).checks
     )
     project = tomllib.loads((checkout / "pyproject.toml").read_text("utf-8"))["project"]
     return {
@@ -183,15 +93,14 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("checkout", type=Path)
     parser.add_argument("output", type=Path)
-    parser.add_argument("--all-names", action="store_true")
     arguments = parser.parse_args()
 
     checkout = arguments.checkout.resolve()
     sys.path.insert(0, str(checkout))
     surface = import_module("surface")
 
-    names = all_names if arguments.all_names else reference_names
-    write({"names": names(checkout, surface), **interfaces(checkout, surface)}, arguments.output)
+    names = dict.fromkeys(sorted(imported(checkout / "docs" / "api.md")), True)
+    write({"names": names, **interfaces(checkout, surface)}, arguments.output)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Reads what users' programs can name of this package: parameters, members, options, commands, fields of files.
+"""Reads what users' programs can name of this package: parameters, options, commands, fields of files.
 
 `record.py` stores the same for each release, and runs this module with that release's code.
 """
@@ -8,12 +8,7 @@ from __future__ import annotations
 import ast
 import inspect
 import re
-from collections import abc
-from contextlib import suppress
-from enum import Enum
-from functools import cache
 from importlib import import_module
-from numbers import Real
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
@@ -26,9 +21,6 @@ TOPS = ("maximum", "exclusiveMaximum", "maxItems", "maxLength")
 WORDS = ("type", "enum", "const", "pattern", "format", *LIMITS, *TOPS)
 """Keywords of JSON Schema that say which values are valid."""
 
-KINDS = (str, bytes, Real, re.Pattern, abc.Mapping, abc.Collection)
-"""A constant may get another value, but must stay of its kind."""
-
 
 def resolve(path: str) -> Any:
     """What ``from MODULE import NAME`` gives for ``MODULE:NAME``, or the module for ``MODULE``."""
@@ -40,11 +32,10 @@ def resolve(path: str) -> Any:
     return scope["value"]
 
 
-def parameters(function: Callable[..., Any], *, bound: bool = False) -> list[str]:
-    """As they stand in a ``def``: ``["url", "*", "rate=20.0"]``. ``bound`` leaves out the first one, which Python gives
-    to a method."""
+def parameters(function: Callable[..., Any]) -> list[str]:
+    """As they stand in a ``def``: ``["url", "*", "rate=20.0"]``."""
     listed, named = [], False
-    for parameter in list(inspect.signature(function).parameters.values())[bound:]:
+    for parameter in inspect.signature(function).parameters.values():
         # A private field.
         if parameter.name.startswith("_") and parameter.default is not parameter.empty:
             continue
@@ -64,80 +55,6 @@ def _literal(default: object) -> str:
     except SyntaxError, ValueError:
         return "..."
     return repr(default)
-
-
-def describe(value: object) -> dict[str, Any]:
-    """How a program uses a name: it calls a function, creates and catches a class, and reads any other value."""
-    if inspect.isclass(value) and value.__module__.startswith("pytest_k8sha"):
-        row = {key: part for key, part in members(value).items() if part}
-        if on_class := [name for name in row.get("attributes", ()) if hasattr(value, name)]:
-            row["class_attributes"] = on_class
-            row["attributes"] = [name for name in row["attributes"] if name not in on_class]
-        if issubclass(value, BaseException):
-            row["bases"] = [
-                f"{base.__module__}:{base.__name__}"
-                for base in value.__bases__
-                if base.__name__[0] != "_"
-            ]
-        if getattr(value, "_is_protocol", False):
-            return {**row, "protocol": True}
-        if not issubclass(value, Enum):
-            with suppress(ValueError):  # the constructor of a built-in base class
-                row["parameters"] = parameters(value)
-        return row
-    if inspect.isfunction(inspect.unwrap(value) if callable(value) else value):
-        return {"parameters": parameters(value)}
-    kind = next((kind for kind in KINDS if isinstance(value, kind)), None)
-    return {"type": kind.__name__} if kind else {}
-
-
-def _annotated(cls: type) -> list[str]:
-    """The annotated names of the class itself. From Python 3.14, its namespace may have no ``__annotations__``."""
-    return list(inspect.get_annotations(cls))
-
-
-def members(cls: type) -> dict[str, Any]:
-    """What users reach on a class and its instances: ``attributes``, and ``methods`` with their parameters."""
-    own = [base for base in cls.__mro__ if base.__module__.startswith("pytest_k8sha")]
-    names = {name for base in own for name in (*vars(base), *_annotated(base), *_assigned(base))}
-    attributes, methods = [], {}
-    for name in sorted(names - {"model_config"}):
-        value = inspect.getattr_static(cls, name, None)
-        plain = value.__func__ if isinstance(value, staticmethod | classmethod) else value
-        if name.startswith("_") and name != "__call__":
-            continue
-        if inspect.isfunction(plain):
-            methods[name] = parameters(plain, bound=not isinstance(value, staticmethod))
-        else:
-            attributes.append(name)
-    return {"attributes": attributes, "methods": methods}
-
-
-def _assigned(cls: type) -> set[str]:
-    """The attributes that methods of the class set on ``self``."""
-    return _assigned_in(cls.__module__).get(cls.__qualname__, set())
-
-
-@cache
-def _assigned_in(module: str) -> dict[str, set[str]]:
-    tree = ast.parse(inspect.getsource(import_module(module)))
-    return {
-        body.name: {
-            node.attr
-            for node in _without_inner_classes(body)
-            if isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store)
-            if isinstance(node.value, ast.Name) and node.value.id == "self"
-        }
-        for body in tree.body
-        if isinstance(body, ast.ClassDef)
-    }
-
-
-def _without_inner_classes(node: ast.AST) -> Iterator[ast.AST]:
-    for child in ast.iter_child_nodes(node):
-        if not isinstance(child, ast.ClassDef):
-            yield child
-            yield from _without_inner_classes(child)
 
 
 def fixtures(listed: str) -> dict[str, str]:

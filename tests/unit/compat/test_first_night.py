@@ -10,7 +10,7 @@ import pytest
 
 from pytest_k8sha.core.finding import NOT_APPLICABLE
 from pytest_k8sha.reports import exceptions, load
-from pytest_k8sha.reports.compare import compare
+from pytest_k8sha.reports.comparison.compare import compare
 from pytest_k8sha.reports.findings import identify, offenders
 from pytest_k8sha.reports.history.tracker import Tracker
 from pytest_k8sha.reports.nightly.baseline import ClusterBaseline, changes

@@ -1,17 +1,11 @@
-"""Plugins that supported a system before pytest-k8sha did keep working."""
-
-import warnings
+"""A plugin's tenancy model or federation engine replaces the built-in one of the same name."""
 
 import pytest
 
-# The mark below applies to the tests, and not to these imports.
-with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
-    from pytest_k8sha.cluster_comparison import engines
-    from pytest_k8sha.errors import UsageError
-    from pytest_k8sha.tenancy.models.namespace import NamespaceModel
-    from pytest_k8sha.tenancy.models.registry import Models
-
-pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.disaster_recovery.multicluster import engines
+from pytest_k8sha.extension import NamespaceModel
+from pytest_k8sha.rules.tenancy.models.registry import Models
 
 
 class Capsule(NamespaceModel):

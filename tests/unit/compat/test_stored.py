@@ -16,7 +16,7 @@ import pytest
 from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.core import processes
+from pytest_k8sha.core.runtime import processes
 from tests.unit.compat.plans import plain, readers
 
 if TYPE_CHECKING:

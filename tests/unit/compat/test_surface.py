@@ -1,7 +1,6 @@
-"""Users' programs find all that earlier releases offered. Each message shows what such a program would meet.
+"""Users' programs find what the manual of each release shows. Each message shows what such a program would meet.
 
-`releases/` has a listing of each release, made by `record.py`. A listing is never edited. What moves, or gets another
-name, keeps the old one as well. `test_names.py` checks the Python names, and this file the rest.
+`releases/` has a listing of each release, made by `record.py`. A listing is never edited.
 """
 
 from __future__ import annotations
@@ -81,6 +80,10 @@ def missing(path: str) -> str | None:
     except ImportError as error:
         return f"{f'from {module} import {name}' if name else f'import {module}'}: {error}"
     return None
+
+
+def test_the_names_of_the_api_reference_import(promised: Any) -> None:
+    holds(filter(None, map(missing, promised["names"])))
 
 
 def test_hooks_give_what_they_gave(promised: Any) -> None:
@@ -240,9 +243,7 @@ def _covers(wide: Mapping[str, Any], value: Mapping[str, Any]) -> bool:
     ):
         return False
     allowed = wide.get("enum", [wide["const"]] if "const" in wide else None)
-    if allowed is not None and not set(value.get("enum", [value.get("const", allowed)])) <= set(
-        allowed
-    ):
+    if allowed is not None and not set(value.get("enum", [value.get("const")])) <= set(allowed):
         return False
     return (
         all(

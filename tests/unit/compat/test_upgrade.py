@@ -17,7 +17,7 @@ from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.reports import exceptions, load
-from pytest_k8sha.reports.compare import compare
+from pytest_k8sha.reports.comparison.compare import compare
 from pytest_k8sha.reports.findings import History, offenders
 from pytest_k8sha.reports.model import ReportModel
 from pytest_k8sha.reports.nightly.baseline import Baseline, changes

@@ -6,7 +6,6 @@ import importlib.metadata
 import json
 import re
 import sys
-from importlib import import_module
 from importlib.metadata import EntryPoint
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -14,7 +13,6 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from pytest_k8sha import extension
-from pytest_k8sha._compat.systems import POINTS
 from pytest_k8sha.cli.checks.run import select
 from pytest_k8sha.clusters.capabilities import Capabilities
 from pytest_k8sha.clusters.cleanup.undo import UNDO_HANDLERS
@@ -48,7 +46,13 @@ if TYPE_CHECKING:
 
 BUILT_IN = EntryPoint("built-in", "pytest_k8sha.systems:SYSTEMS", registry.ENTRY_POINT)
 WIDGETS = EntryPoint("widgets", "k8sha_widgets:SYSTEM", registry.ENTRY_POINT)
-DECLARATION = "from pytest_k8sha.extension import System\nSYSTEM = System('Widgets', __name__)"
+TYPES = {
+    "checks": "Check",
+    "providers": "Provider",
+    "tenancy_models": "TenancyModel",
+    "undo_handlers": "UndoHandler",
+}
+"""The type of the items in each module that `install` declares."""
 
 
 def checks(*ids: str) -> str:
@@ -74,7 +78,10 @@ def install(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Install
 
     def write(points: tuple[EntryPoint, ...] = (BUILT_IN, WIDGETS), **modules: str) -> None:
         (tmp_path / "k8sha_widgets").mkdir()
-        for name, text in {"__init__": DECLARATION, **modules}.items():
+        entries = [
+            f"Lazy({TYPES[name]!r}, '.{name}:{name.upper()}')" for name in modules if name in TYPES
+        ]
+        for name, text in {"__init__": declaring(*entries), **modules}.items():
             (tmp_path / "k8sha_widgets" / f"{name}.py").write_text(text)
         monkeypatch.syspath_prepend(tmp_path)
         monkeypatch.setattr(importlib.metadata, "entry_points", lambda **_: points)
@@ -95,7 +102,7 @@ def test_a_broken_entry_point_is_reported(install: Install, text: str) -> None:
         registry.systems()
 
 
-@pytest.mark.parametrize("text", ["import k8sha_missing", "", "CHECKS = 3", "def ("])
+@pytest.mark.parametrize("text", ["import k8sha_missing", "", "def ("])
 def test_a_broken_module_is_reported(install: Install, text: str) -> None:
     install(checks=text)
     with pytest.raises(EnvironmentFailure, match="cannot load CHECKS of the system Widgets"):
@@ -130,9 +137,10 @@ def test_a_third_party_check_is_found_like_a_built_in_one(install: Install) -> N
             "one of the system Widgets and one of the system Widgets",
         ),
         (checks("TEN-QUO-001"), "one of pytest-k8sha and one of the system Widgets"),
+        ("CHECKS = 3", "an item that is not a check"),
         ("CHECKS = [len]", "an item that is not a check"),
     ],
-    ids=["prefix", "duplicate", "built-in id", "not a check"],
+    ids=["prefix", "duplicate", "built-in id", "a number", "not a check"],
 )
 def test_an_invalid_check_is_reported(install: Install, text: str, message: str) -> None:
     install(checks=text)
@@ -220,15 +228,29 @@ def test_the_extension_api_offers_its_own_classes_and_each_name_resolves() -> No
     assert all(getattr(extension, name) for name in extension.__all__)
 
 
+PROVIDER = """
+from pytest_k8sha.extension import Provider
+class Widget(Provider):
+    name, options = "widget", dict
+PROVIDERS = [Widget()]
+"""
+
+MODEL = """
+from pytest_k8sha.extension import NamespaceModel
+class Widget(NamespaceModel):
+    name = "widget"
+TENANCY_MODELS = [Widget()]
+"""
+
+
 def test_a_system_adds_providers_and_tenancy_models(install: Install) -> None:
-    item = "[__import__('types').SimpleNamespace(name='widget', promises=frozenset())]"
-    install(providers=f"PROVIDERS = {item}", tenancy_models=f"TENANCY_MODELS = {item}")
+    install(providers=PROVIDER, tenancy_models=MODEL)
     assert {"local", "widget"} <= set(Registry().names)
     assert {"namespace", "widget"} <= set(Models().names)
 
 
 def test_an_item_that_a_hook_also_returns_is_added_once(install: Install) -> None:
-    install(providers="PROVIDERS = [__import__('types').SimpleNamespace(name='widget')]")
+    install(providers=PROVIDER)
     assert "widget" in Registry([Registry().get("widget")]).names
 
 
@@ -307,9 +329,8 @@ def test_an_unknown_type_or_field_is_an_error(install: Install, entry: str) -> N
         ({}, "cannot load UNDO_HANDLERS"),
         ({"faults": ""}, "cannot load UNDO_HANDLERS"),
         ({"faults": "UNDO_HANDLERS = ['widget']"}, "wrong type"),
-        ({"faults": handlers("widget"), "undo_handlers": handlers("other")}, "does not declare"),
     ],
-    ids=["no module", "no name", "wrong type", "undeclared module"],
+    ids=["no module", "no name", "wrong type"],
 )
 def test_a_mistake_in_a_declaration_is_an_error(
     install: Install, modules: dict[str, str], message: str
@@ -324,7 +345,6 @@ def test_a_mistake_in_a_declaration_is_an_error(
     [
         ("AddOn(namespaces=[3])", "wrong type"),
         ("Lazy('AddOn', '.add_on_namespaces:ADD_ON_NAMESPACES')", "wrong type"),
-        ("AddOn()", "does not declare"),
     ],
 )
 def test_a_mistake_in_a_field_is_an_error(install: Install, entry: str, message: str) -> None:
@@ -339,22 +359,3 @@ def test_an_item_must_have_the_members_of_its_protocol(install: Install) -> None
     )
     with pytest.raises(EnvironmentFailure, match="wrong type"):
         Registry()
-
-
-def test_a_system_without_declarations_is_read_by_file_name(install: Install) -> None:
-    """Each earlier name leads to the current point, and a third party's own point works too."""
-    names = {**POINTS, "gadgets": "gadgets"}
-    install(**{name: f"{name.upper()} = [{name!r}]" for name in names})
-    [widgets] = [system for system in registry.systems() if not system.built_in]
-    for name, current in names.items():
-        assert name in registry.ExtensionPoint(current).provided_by(widgets)
-        assert name in registry.ExtensionPoint(name).provided_by(widgets)
-
-
-@pytest.mark.filterwarnings("ignore::DeprecationWarning")
-def test_the_removed_module_of_a_built_in_system_imports() -> None:
-    assert import_module("pytest_k8sha.systems.keda.add_on_namespaces").ADD_ON_NAMESPACES == [
-        "keda"
-    ]
-    with pytest.raises(ModuleNotFoundError):
-        import_module("pytest_k8sha.systems.keda.sidecar_injectors")

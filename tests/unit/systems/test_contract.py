@@ -11,7 +11,6 @@ from pkgutil import walk_packages
 
 import pytest
 
-from pytest_k8sha._compat.systems import POINTS
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.registry import TYPE_NAMES, ExtensionPoint, Lazy, System, systems
 from pytest_k8sha.core.settings import bundled
@@ -38,7 +37,6 @@ def extension_points() -> list[ExtensionPoint[object]]:
         getattr(import_module(name), constant)
         for name, path in NAMES.items()
         for constant in re.findall(r"^(\w+): ExtensionPoint\[", path.read_text(), re.MULTILINE)
-        if "._compat" not in name
     ]
 
 
@@ -68,10 +66,6 @@ def test_each_field_of_a_declaration_is_read() -> None:
     assert names - {point.name for point in extension_points()} == set()
 
 
-def test_each_earlier_point_leads_to_a_current_one() -> None:
-    assert set(POINTS.values()) - {point.name for point in extension_points()} == set()
-
-
 def test_all_that_a_system_declares_loads(system: System) -> None:
     """Each module imports, each lazy target has items, and each item has the declared type."""
     for module in walk_packages(import_module(system.package).__path__, f"{system.package}."):
@@ -81,17 +75,6 @@ def test_all_that_a_system_declares_loads(system: System) -> None:
     ] == []
     for point in extension_points():
         point.provided_by(system)
-
-
-@pytest.mark.filterwarnings("ignore::DeprecationWarning")
-def test_no_module_is_left_undeclared(system: System) -> None:
-    """A module that is named like an extension point of earlier releases contributes to that point."""
-    for name in POINTS:
-        items = ExtensionPoint(name).provided_by(system)
-        if system.fixtures.with_name(f"{name}.py").exists():
-            listed = getattr(import_module(f"{system.package}.{name}"), name.upper(), items)
-            assert items, f"{name}.py is not declared in `provides`"
-            assert [item for item in listed if item not in items] == []
 
 
 def test_each_check_has_a_mutant(system: System) -> None:

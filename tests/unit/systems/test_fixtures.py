@@ -1,4 +1,4 @@
-"""The fixtures of the systems, and the paths in fixtures/ that they had before."""
+"""The fixtures of the core and of the systems."""
 
 from __future__ import annotations
 
@@ -7,43 +7,23 @@ import pytest
 from pytest_k8sha.core.registry import systems
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.rules import mutants
+from pytest_k8sha.systems import postgres
 
 
-def test_no_earlier_path_is_a_broken_link() -> None:
-    assert [path for path in bundled("fixtures").rglob("*") if not path.exists()] == []
-
-
-@pytest.mark.parametrize(
-    "path",
-    [
-        "chaos/fixed/dns-error.yaml",
-        "chaos/partition.yaml",
-        "crds/snapshots.yaml",
-        "crds/storage-systems.yaml",
-        "mutants/storage/longhorn-degraded.yaml",
-        "mutants/velero/expired.yaml",
-        "restore/snapshots.yaml",
-        "workloads/backup.yaml",
-        "workloads/cellar.yaml",
-        "workloads/postgres.yaml",
-        "workloads/storage-systems.yaml",
-    ],
-)
-def test_an_earlier_path_can_be_read(path: str) -> None:
+@pytest.mark.parametrize("path", ["chaos/fixed/dns-error.yaml", "workloads/minio.yaml"])
+def test_a_path_that_the_manual_shows_can_be_read(path: str) -> None:
     assert bundled("fixtures", path).read_text()
+
+
+def test_the_drills_deploy_the_good_set_up_of_postgres() -> None:
+    """They need a copy, because the relative path to a system differs between a checkout and a wheel."""
+    copy = bundled("fixtures", "workloads", "postgres.yaml")
+
+    assert copy.read_text() == (postgres.SYSTEM.fixtures / "good.yaml").read_text()
 
 
 def test_mutant_names_are_unique() -> None:
     """A mutant of one system does not hide that of another, or one of the core."""
-    folder = bundled("fixtures", "mutants")
-    names = [*mutants.load(path for path in folder.rglob("*.yaml") if not path.is_symlink())]
+    names = [*mutants.load([bundled("fixtures", "mutants")])]
     names += [name for system in systems() if system.built_in for name in mutants.of_system(system)]
     assert sorted(names) == sorted(mutants.built_in())
-
-
-def test_a_renamed_mutant_is_found_by_its_earlier_name() -> None:
-    loaded = mutants.load([bundled("fixtures", "mutants", "restore")])
-
-    assert loaded["restore/store-stump"] == loaded["restore/store-small-backup"]
-    assert loaded.get("restore/store-stump") == loaded["restore/store-small-backup"]
-    assert "restore/store-stump" in loaded

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.providers.twin.resources import GROUPS_WITHOUT_PREFIX
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.core.kubernetes.names import is_path_segment as is_path_segment
+from pytest_k8sha.core.kubernetes.names import is_path_segment
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.etcd import Etcd

@@ -87,7 +87,7 @@ class GuestModel(ABC):
 
         from contextlib import nullcontext
 
-        from pytest_k8sha.rules.tenancy.guests.access import Access
+        from pytest_k8sha.extension import Access, GuestModel
 
         class Hosted(GuestModel):
             name = "hosted"

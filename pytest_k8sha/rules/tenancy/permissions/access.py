@@ -21,7 +21,6 @@ from pytest_k8sha.rules.tenancy.permissions.access_scan import Questions as Ques
 from pytest_k8sha.rules.tenancy.permissions.access_scan import Scan as Scan
 from pytest_k8sha.rules.tenancy.permissions.access_types import HARMLESS as HARMLESS
 from pytest_k8sha.rules.tenancy.permissions.access_types import READING as READING
-from pytest_k8sha.rules.tenancy.permissions.access_types import SELF_REVIEWS as SELF_REVIEWS
 from pytest_k8sha.rules.tenancy.permissions.access_types import Pair as Pair
 from pytest_k8sha.rules.tenancy.permissions.access_types import Rule as Rule
 from pytest_k8sha.rules.tenancy.permissions.authorizers import ALLOWS_MORE, REVIEWS, Authorizers

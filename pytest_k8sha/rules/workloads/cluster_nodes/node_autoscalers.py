@@ -5,7 +5,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from functools import cache, cached_property
+from functools import cache
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from pytest_k8sha.core.errors import ApiError
@@ -168,16 +168,6 @@ class NodeAutoscalers:
                 raise
             self._forbidden.append(f"{kind}s")
             return []
-
-    # Attributes of earlier releases.
-
-    @cached_property
-    def node_pools(self) -> list[Any]:
-        return self.by_name["Karpenter"].groups
-
-    @cached_property
-    def node_groups(self) -> list[Any]:
-        return self.by_name["Cluster Autoscaler"].groups
 
 
 @for_any_kind

@@ -13,7 +13,6 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError, WaitTimeout
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.disaster_recovery.databases import failover_trial, faults
-from pytest_k8sha.disaster_recovery.databases.adapters import as_database
 from pytest_k8sha.disaster_recovery.databases.concurrent_writes import ConcurrentWrites
 from pytest_k8sha.disaster_recovery.databases.database import database_ref
 from pytest_k8sha.disaster_recovery.databases.failover_trial import RESPONSE_TIMEOUT, Case
@@ -292,7 +291,7 @@ def lose(
     elif action == faults.KILL:
         container_killer_of(cluster)
 
-    databases = list(map(as_database, systems))
+    databases = list(systems)
     for database in databases:
         if isinstance(database, PodDatabase) and database.in_plan:
             judge.require(Subject(database, database_ref(database)))

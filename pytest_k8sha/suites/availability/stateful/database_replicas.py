@@ -11,7 +11,6 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, WaitTimeout
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.disaster_recovery.databases.adapters import as_database
 from pytest_k8sha.disaster_recovery.databases.failover_trial import LOCK_MARGIN, REJOIN_TIMEOUT
 from pytest_k8sha.disaster_recovery.databases.operators import Database, await_primary, primary_of
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
@@ -64,7 +63,7 @@ def check_restarted_replica(cluster: Cluster, databases: list[Database], judge: 
     ):
 
         def restart(database: Database) -> None:
-            _restart_replica(cluster, as_database(database), judge, lock)
+            _restart_replica(cluster, database, judge, lock)
 
         list(pool.map(restart, databases))  # reading the results raises the threads' errors
 

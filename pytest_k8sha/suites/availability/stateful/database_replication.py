@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import K8shaError, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.databases import discovery, operators
-from pytest_k8sha.disaster_recovery.databases.adapters import as_database
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
 from pytest_k8sha.rules.catalogue import Cause, check
 
@@ -27,7 +26,7 @@ MAX_REPLICATION_LAG = 10.0
 def found(
     cluster: Cluster,
     namespaces: Collection[str] = (),
-    plugins: Iterable[object] = (),
+    plugins: Iterable[operators.DatabaseOperator] = (),
     entries: Iterable[NamedDatabase] = (),
 ) -> list[Database]:
     """Returns the databases of the plan's ``entries``, and those that discovery and ``plugins`` find. Raises
@@ -88,7 +87,7 @@ def check_replication(databases: list[Database], judge: Judge) -> None:
 
 def follow(judge: Judge, systems: Sequence[Database]) -> None:
     """Checks that each database has one leader and a replica, and that each write reaches every replica in time."""
-    for database in map(as_database, systems):
+    for database in systems:
         try:
             if isinstance(database, PodDatabase) and (reason := database.exemption()):
                 judge.skipped(database, reason)

@@ -184,8 +184,6 @@ def test_no_module_uses_a_loader_of_pyyaml() -> None:
     """It would have other rules for scalars, and no limits."""
     loader = re.compile(r"\b(safe|full|unsafe)_load|\b(Safe|Base|Full|Fast)Loader\b")
     package = Path(pytest_k8sha.__file__).parent
-    modules = [
-        path for path in package.rglob("*.py") if path.parent.name not in {"yaml_io", "_compat"}
-    ]
+    modules = [path for path in package.rglob("*.py") if path.parent.name != "yaml_io"]
 
     assert [path for path in modules if loader.search(path.read_text())] == []

@@ -11,18 +11,19 @@ from typing import Any, cast
 
 import pytest
 
-from pytest_k8sha._compat.system_constants import FAMILIES
 from pytest_k8sha.core.errors import Inconclusive, TransportError
 from pytest_k8sha.disaster_recovery.databases import client_session
 from pytest_k8sha.disaster_recovery.databases.concurrent_writes import (
     ConcurrentWrites,
     MemberWrites,
 )
+from pytest_k8sha.disaster_recovery.databases.database import primary_of
 from pytest_k8sha.faults.probes.data_loss.stores import SqlRefused
 from pytest_k8sha.faults.probes.data_loss.writes import Attempt, WriteOutcome
 from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.systems.cloudnativepg.postgres_families import POSTGRES_FAMILIES
 from pytest_k8sha.systems.postgres import psql
-from pytest_k8sha.systems.postgres.database import Postgres, PostgresPlug
+from pytest_k8sha.systems.postgres.database import Postgres, PostgresOperator
 
 OK, FAIL, INFO = WriteOutcome.OK, WriteOutcome.FAIL, WriteOutcome.INFO
 
@@ -147,12 +148,11 @@ def test_a_replica_has_its_time_to_start(
 ) -> None:
     """It follows when it has a write in time, whatever it said before; one that never answers does not."""
     cluster: Any = SimpleNamespace(resource=lambda *_: SimpleNamespace(find=lambda *_: None))
-    system = Postgres(cluster, FAMILIES[0], "shop", "orders", "postgres")
+    system = Postgres(cluster, POSTGRES_FAMILIES[0], "shop", "orders", "postgres")
     members = {"orders-0": Member(0, primary=True), "orders-1": Member(refusals, primary=False)}
     monkeypatch.setattr(system, "_tables", lambda _: nullcontext("orders-0"))
     monkeypatch.setattr(system, "members", lambda: [*members])
     monkeypatch.setattr(system, "sql", lambda member, **_: members[member])
-    assert system.verify(10.0) == {"orders-1": message}
     assert system.lagging(10.0) == ({"orders-1": message} if message else {})
 
 
@@ -173,8 +173,8 @@ def test_each_group_of_a_citus_cluster_is_a_system(monkeypatch: pytest.MonkeyPat
     monkeypatch.setattr(
         Postgres, "sql", lambda _, member, **__: Member(0, primary=member.endswith("-0"))
     )
-    systems = PostgresPlug().find(cluster)
+    systems = PostgresOperator().discover(cluster)
     assert [str(system) for system in systems] == [
         f"PostgreSQL db/demo, citus-group {group}" for group in "01"
     ]
-    assert [system.leader() for system in systems] == ["demo-0-0", "demo-1-0"]
+    assert [primary_of(system) for system in systems] == ["demo-0-0", "demo-1-0"]

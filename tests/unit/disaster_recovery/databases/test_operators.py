@@ -1,12 +1,11 @@
-"""The checks and drills work with a `DatabaseOperator`, and with a `Plug` of earlier releases."""
+"""The checks and drills work with a `DatabaseOperator`."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from types import SimpleNamespace
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
@@ -15,8 +14,8 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpRestore
 from pytest_k8sha.disaster_recovery.databases import operators
-from pytest_k8sha.disaster_recovery.databases.base import SplitBrain
 from pytest_k8sha.disaster_recovery.databases.concurrent_writes import ConcurrentWrites
+from pytest_k8sha.disaster_recovery.databases.database import SplitBrain
 from pytest_k8sha.drills.clients import LeaderStore
 from pytest_k8sha.faults.probes.data_loss.writes import Record, WriteOutcome
 from pytest_k8sha.faults.probes.interval import Interval
@@ -26,8 +25,6 @@ from pytest_k8sha.suites.availability.stateful import database_replication
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
     from pathlib import Path
-
-Discover = Callable[["Cart"], operators.Database]
 
 NO_PODS: Any = SimpleNamespace(
     name="east", resource=lambda *_: SimpleNamespace(list=lambda *_, **__: [])
@@ -87,78 +84,16 @@ class Cart:
         )
 
 
-class EarlierCart:
-    """The same database with the protocol of earlier releases."""
-
-    def __init__(self, cart: Cart) -> None:
-        self._cart, self._tables = cart, ExitStack()
-        self.name, self.namespace = cart.name, cart.namespace
-        self.members, self.container, self.guarded = (
-            cart.members,
-            cart.container,
-            cart.is_synchronous,
-        )
-        self.clear = self._tables.close
-
-    def __str__(self) -> str:
-        return str(self._cart)
-
-    def leader(self) -> str:
-        return operators.primary_of(self._cart)
-
-    def prepare(self, places: Sequence[str]) -> None:
-        self._tables.enter_context(self._cart.temporary_tables(places))
-
-    def seat(self, member: str, place: str) -> Any:
-        connection = self._cart.connect(member, place)
-        return SimpleNamespace(store=connection, term=connection.term, close=connection.close)
-
-    def read(self, place: str) -> list[Record]:
-        return self._cart.tables[place]
-
-    def verify(self, within: float) -> dict[str, str]:
-        return {"cart-0": ""} | {
-            member: reason or "it lags" for member, reason in self._cart.lagging(within).items()
-        }
+def discovered(cart: Cart) -> operators.Database:
+    """Returns a database as the checks get it from a hook."""
+    operator: Any = SimpleNamespace(
+        engine="Redis", selector="app=redis", discover=lambda *_: [cart]
+    )
+    [database] = database_replication.found(NO_PODS, ["shop"], [operator])
+    return database
 
 
-@pytest.fixture(params=["operator", "member-map", "plug"])
-def discovered(request: pytest.FixtureRequest) -> Discover:
-    """Returns a database as the checks get it from a hook, by either protocol."""
-
-    def discover(cart: Cart) -> operators.Database:
-        shared = (
-            "name",
-            "namespace",
-            "primaries",
-            "is_synchronous",
-            "lagging",
-            "temporary_tables",
-            "connect",
-        )
-        mapped = SimpleNamespace(
-            members=lambda: dict.fromkeys(cart.members(), "redis"),
-            **{name: getattr(cart, name) for name in shared},
-        )
-        finders = {
-            "member-map": SimpleNamespace(
-                engine="Redis", selector="app=redis", discover=lambda *_: [mapped]
-            ),
-            "operator": SimpleNamespace(
-                engine="Redis", selector="app=redis", discover=lambda *_: [cart]
-            ),
-            "plug": SimpleNamespace(
-                sort="Redis", marks="app=redis", find=lambda *_: [EarlierCart(cart)]
-            ),
-        }
-        [database] = database_replication.found(NO_PODS, ["shop"], [finders[request.param]])
-        assert (database is cart) == (request.param == "operator")
-        return database
-
-    return discover
-
-
-def test_a_database_describes_itself(discovered: Discover) -> None:
+def test_a_database_describes_itself() -> None:
     database = discovered(Cart())
     assert (str(database), database.primaries(), database.container("cart-0")) == (
         "Redis shop/cart",
@@ -170,22 +105,14 @@ def test_a_database_describes_itself(discovered: Discover) -> None:
     assert not isinstance(database, DumpRestore)
 
 
-def test_exactly_one_primary_is_required(discovered: Discover) -> None:
+def test_exactly_one_primary_is_required() -> None:
     with pytest.raises(SplitBrain, match="cart-0 and cart-1"):
         operators.primary_of(discovered(Cart(writable=["cart-0", "cart-1"])))
     with pytest.raises(Inconclusive, match="no member is the leader"):
         operators.primary_of(discovered(Cart(writable=[])))
 
 
-def test_an_earlier_database_that_reports_no_replica_fails(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Its other members may hold no data."""
-    monkeypatch.setattr(EarlierCart, "verify", lambda *_: {})
-    judge = Judge()
-    database_replication.follow(judge, [cast(Any, EarlierCart(Cart()))])
-    assert judge.conclude()[0] is Verdict.FAILED
-
-
-def test_a_drill_writes_to_the_primary_and_cleans_up(discovered: Discover) -> None:
+def test_a_drill_writes_to_the_primary_and_cleans_up() -> None:
     cart = Cart()
     with ExitStack() as stack:
         store = LeaderStore(discovered(cart), stack)
@@ -194,7 +121,7 @@ def test_a_drill_writes_to_the_primary_and_cleans_up(discovered: Discover) -> No
     assert (cart.tables, cart.connections) == ({}, [])
 
 
-def test_the_tables_outlive_the_concurrent_writes(discovered: Discover, tmp_path: Path) -> None:
+def test_the_tables_outlive_the_concurrent_writes(tmp_path: Path) -> None:
     """The writes are read back after the writers have stopped."""
     cart = Cart()
     with ConcurrentWrites(discovered(cart), tmp_path) as writes:
@@ -214,9 +141,7 @@ def test_the_tables_outlive_the_concurrent_writes(discovered: Discover, tmp_path
         ({"cart-0": ""}, Verdict.FAILED),
     ],
 )
-def test_a_lagging_replica_fails_the_check(
-    lag: dict[str, str], verdict: Verdict, discovered: Discover
-) -> None:
+def test_a_lagging_replica_fails_the_check(lag: dict[str, str], verdict: Verdict) -> None:
     judge = Judge(rule="", remedy="")
     database_replication.follow(judge, [discovered(Cart(lag=lag))])
     assert [finding.verdict for finding in judge.findings] == [verdict]

@@ -11,7 +11,6 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from pytest_k8sha._compat.systems import POINTS
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.cli.subcommands import ExtensibleGroup, Subcommand
 from pytest_k8sha.core import registry
@@ -61,7 +60,7 @@ def provide(monkeypatch: pytest.MonkeyPatch) -> Provide:
         dict[str, Any](),
     )
     monkeypatch.setattr(registry, "_load", lambda point: [*load(point), *added.get(point.name, ())])
-    return lambda point, *items: added.update({POINTS[point]: [(system, item) for item in items]})
+    return lambda point, *items: added.update({point: [(system, item) for item in items]})
 
 
 def write_plan(folder: Path, **mechanism: Any) -> Path:
@@ -76,7 +75,7 @@ def write_plan(folder: Path, **mechanism: Any) -> Path:
 
 
 def test_the_commands_use_an_added_mechanism(provide: Provide, tmp_path: Path) -> None:
-    provide("failover_mechanisms", BALANCER)
+    provide("FailoverTool.mechanisms", BALANCER)
     result = CliRunner().invoke(
         app, ["failover", "drain", str(write_plan(tmp_path, balancer={"active": "east"})), "east"]
     )
@@ -98,14 +97,14 @@ def test_the_commands_use_an_added_mechanism(provide: Provide, tmp_path: Path) -
 def test_its_settings_are_validated(
     provide: Provide, tmp_path: Path, mechanism: dict[str, Any], message: str
 ) -> None:
-    provide("failover_mechanisms", BALANCER)
+    provide("FailoverTool.mechanisms", BALANCER)
     with pytest.raises(UsageError, match=message):
         plans.load(write_plan(tmp_path, **mechanism))
 
 
 @pytest.mark.parametrize("name", ["gate", "dns"])
 def test_a_taken_name_is_refused(provide: Provide, name: str) -> None:
-    provide("failover_mechanisms", plans.MechanismKind(name, BalancerSettings, Balancer))
+    provide("FailoverTool.mechanisms", plans.MechanismKind(name, BalancerSettings, Balancer))
     with pytest.raises(UsageError, match="k8sha_balancer"):
         plans.installed_kinds()
 
@@ -116,7 +115,10 @@ def test_a_subcommand_is_added_to_its_group_and_replaces_none(provide: Provide) 
 
     group = ExtensibleGroup("fleet", [command("status", "own")])
     added = [("fleet", "cost"), ("fleet", "status"), ("chaos", "replay")]
-    provide("subcommands", *(Subcommand(parent, command(name, "added")) for parent, name in added))
+    provide(
+        "FailoverTool.subcommands",
+        *(Subcommand(parent, command(name, "added")) for parent, name in added),
+    )
     assert group.list_commands(click.Context(group)) == ["cost", "status"]
     assert [CliRunner().invoke(group, [name]).output for name in ("cost", "status")] == [
         "added\n",

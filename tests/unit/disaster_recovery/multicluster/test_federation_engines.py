@@ -27,7 +27,9 @@ def _hub_system(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Non
     (package / "__init__.py").touch()
     (package / "federation_engines.py").write_text(MODULE)
     monkeypatch.syspath_prepend(tmp_path)
-    monkeypatch.setattr(registry, "systems", lambda: (registry.System("hub", package.name),))
+    engines = registry.Lazy("FederationEngine", ".federation_engines:FEDERATION_ENGINES")
+    system = registry.System("hub", package.name, provides=[engines])
+    monkeypatch.setattr(registry, "systems", lambda: (system,))
     registry._load.cache_clear()
     yield
     registry._load.cache_clear()

@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha._compat.systems import POINTS
 from pytest_k8sha.core import registry
 from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.faults.chaos import files
@@ -41,12 +40,12 @@ def check(report: Report, root: Node, *_: object) -> tuple[str, str, str] | None
 @pytest.fixture(autouse=True)
 def example_system(monkeypatch: pytest.MonkeyPatch) -> None:
     added: dict[str, list[Any]] = {
-        "chaos_engines": [ManifestEngine("example.com", lambda _: ENGINE)],
-        "chaos_manifests": [ManifestFormat("Example", "example.com/v1")],
-        "chaos_linters": [ManifestLinter("example.com", [NO_DURATION], check)],
+        "ManifestEngine": [ManifestEngine("example.com", lambda _: ENGINE)],
+        "ManifestEngine.manifest_format": [ManifestFormat("Example", "example.com/v1")],
+        "ManifestLinter": [ManifestLinter("example.com", [NO_DURATION], check)],
     }
     load, system = registry._load, registry.System("Example", "example")
-    items = {POINTS[name]: [(system, item) for item in listed] for name, listed in added.items()}
+    items = {name: [(system, item) for item in listed] for name, listed in added.items()}
     monkeypatch.setattr(registry, "_load", lambda point: [*load(point), *items.get(point.name, [])])
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from importlib import import_module
 from pathlib import Path
 
 import pytest
@@ -58,35 +57,6 @@ def test_a_declared_function_runs_and_its_finding_has_the_object_and_the_line(mo
         output.sarif(result)["runs"][0]["results"][0]["properties"]["object"]
         == finding.object.as_dict()
     )
-
-
-@pytest.mark.filterwarnings("ignore::DeprecationWarning")
-def test_a_rule_of_an_earlier_release_gives_the_same_finding(monkeypatch):
-    earlier = import_module("pytest_k8sha.lint.stateful.mistakes")
-
-    def earlier_size(cache, _scope):
-        at = earlier.Location(cache, ("spec",)) / "size"
-        yield earlier.Mistake(SMALL, "one-member", at, "it has one member", SMALL.remedy)
-
-    findings = []
-    for entry in (LintRules(objects={KIND: earlier_size}), LintRules.of(size)):
-        monkeypatch.setattr(linter, "rules_for", lambda _, entry=entry: [entry])
-        findings.append(lint(CACHE).findings)
-    assert findings[0] == findings[1] != []
-
-
-@pytest.mark.filterwarnings("ignore::DeprecationWarning")
-def test_a_finding_has_the_members_of_an_earlier_mistake():
-    cache = {"kind": "Cache", "metadata": {"name": "web"}, "spec": {"size": 1}}
-    (finding,) = size(cache, None)
-    assert isinstance(finding, import_module("pytest_k8sha.lint.stateful.mistakes").Mistake)
-    assert finding.rule is SMALL
-    assert (finding.message, finding.severity, finding.effective_severity) == (
-        "it has one member",
-        None,
-        "warning",
-    )
-    assert (finding.location.obj, finding.location.path) == (cache, ("spec", "size"))
 
 
 def test_a_result_is_placed_by_its_object_and_not_by_its_subject(monkeypatch):

@@ -1,9 +1,6 @@
-"""What outside systems add to the tenancy checks, and the names of earlier releases that depend on it."""
+"""What outside systems add to the tenancy checks."""
 
 from __future__ import annotations
-
-from importlib import import_module
-from typing import Any
 
 import pytest
 
@@ -16,29 +13,20 @@ from pytest_k8sha.rules.tenancy.network.tenant_connections import TenantConnecti
 from pytest_k8sha.rules.tenancy.network.unevaluated import Unevaluated
 from pytest_k8sha.rules.tenancy.permissions import grants, rbac_public
 from pytest_k8sha.rules.tenancy.permissions.access import Pair
-from pytest_k8sha.suites.tenancy.network_isolation.connectivity_table import holds
 
 ADD_ONS = """argocd flux-system ingress-nginx traefik monitoring logging velero external-secrets external-dns
 minio capsule-system hnc-system vault keda knative-serving istio-ingress cattle-system fleet-local calico-apiserver
 tekton-pipelines gke-tools"""
 
 
-def earlier(module: str, name: str) -> Any:
-    return getattr(import_module(f"pytest_k8sha.{module}"), name)
-
-
 @pytest.mark.parametrize(
     ("names", "expected"), [(ADD_ONS, True), ("shop argocd-apps my-istio-system istio", False)]
 )
-@pytest.mark.filterwarnings("ignore::DeprecationWarning")
 def test_add_ons_are_recognised_by_their_whole_name(names: str, expected: bool) -> None:
-    pattern = earlier("tenancy.namespace_owners", "ADD_ONS")
-    assert pattern.fullmatch("default")
     for name in names.split():
-        assert namespace_owners.is_add_on(name) is bool(pattern.fullmatch(name)) is expected, name
+        assert namespace_owners.is_add_on(name) is expected, name
 
 
-@pytest.mark.filterwarnings("ignore::DeprecationWarning")
 def test_a_distribution_adds_public_bindings() -> None:
     assert grants.DEFAULT_BINDINGS["basic-user"] == grants.DEFAULT_BINDINGS["system:basic-user"]
     assert grants.DEFAULT_BINDINGS.get("edit") is None
@@ -47,7 +35,6 @@ def test_a_distribution_adds_public_bindings() -> None:
     }
     review = "authorization.openshift.io", "selfsubjectrulesreviews"
     assert Pair("create", *review).granted_to_everybody
-    assert review in earlier("tenancy.access", "EVERYBODY")
 
 
 def test_the_remedy_for_a_webhook_names_the_setting_of_each_engine() -> None:
@@ -66,8 +53,3 @@ def test_unevaluated_policies_are_listed_for_the_given_tenants() -> None:
     shop = TenantPods("shop", (Namespace("shop"),), ())
     connections = TenantConnections([shop], rules, Reachability([], address="192.0.2.1"))
     assert connections.undecided(shop) == ["global", "own"]
-
-
-@pytest.mark.filterwarnings("ignore::DeprecationWarning")
-def test_holds_keeps_its_earlier_module() -> None:
-    assert earlier("suites.tenancy.network_isolation.network", "holds") is holds

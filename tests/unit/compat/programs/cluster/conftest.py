@@ -1,16 +1,16 @@
 # ruff: noqa: ARG002
 """Plug-ins of a project, one for each hook, as the docs describe them."""
 
+from contextlib import nullcontext
 from pathlib import Path
 
 from pydantic import BaseModel
 
-from pytest_k8sha import Persona, Tenant, nonce
-from pytest_k8sha.chaos.engine import Candidates, Observation, Target
-from pytest_k8sha.fleet.undo import Undo, begin, end
-from pytest_k8sha.model import Impact
-from pytest_k8sha.providers.base import ClusterState
-from pytest_k8sha.stateful.storage import Storage
+from pytest_k8sha import Impact, Persona, Tenant, nonce
+from pytest_k8sha.clusters.cleanup.undo import Undo
+from pytest_k8sha.clusters.providers.base import ClusterState
+from pytest_k8sha.extension import StorageHealthRule, begin_fault, end_fault
+from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Target
 
 HERE = Path(__file__).parent
 
@@ -102,7 +102,7 @@ class Shelf:
             "developer": Persona(cluster, "developer", user="dora", groups=("shelf",)),
             "workload": Persona(cluster, "workload", account="default", namespace=order.name),
         }
-        return Tenant(cluster, order.name, (order.name,), people, order=order, model=self)
+        return Tenant(cluster, order.name, (order.name,), people, spec=order, model=self)
 
     def delete(self, tenant):
         tenant.cluster.delete_namespace(tenant.namespace, wait=False)
@@ -137,7 +137,7 @@ class Thief:
         (target,) = plan.targets
         path = f"/api/v1/namespaces/{target.namespace}/configmaps"
         back = Undo("POST", path, {"metadata": {"name": target.name}})
-        self.number = begin(self.cluster, str(target), [back])
+        self.number = begin_fault(self.cluster, str(target), [back])
         self.maps.delete(target.name, target.namespace)
 
     def observe(self, plan):
@@ -149,7 +149,7 @@ class Thief:
     def recover(self, plan):
         if not self._there(plan.order):
             self.maps.create({"metadata": {"name": "till"}}, plan.targets[0].namespace)
-        end(self.cluster, self.number)
+        end_fault(self.cluster, self.number)
         return "the till is back"
 
 
@@ -192,36 +192,30 @@ class Redis:
     def members(self):
         return ["redis-0", "redis-1"]
 
-    def leader(self):
-        return "redis-0"
-
-    def guarded(self):
-        return False
-
-    def prepare(self, places):
-        pass
-
-    def seat(self, member, place):
-        raise NotImplementedError
-
-    def read(self, place):
-        return []
-
-    def clear(self):
-        pass
-
     def container(self, member):
         return "redis"
 
-    def verify(self, within):
-        return {"redis-1": ""}
+    def primaries(self):
+        return ["redis-0"]
+
+    def is_synchronous(self):
+        return False
+
+    def lagging(self, timeout):
+        return {}
+
+    def temporary_tables(self, names):
+        return nullcontext()
+
+    def connect(self, member, table):
+        raise NotImplementedError
 
 
-class RedisPlug:
-    sort = "Redis"
-    marks = "app=redis"
+class RedisOperator:
+    engine = "Redis"
+    selector = "app=redis"
 
-    def find(self, cluster, namespaces=()):
+    def discover(self, cluster, namespaces):
         return [Redis("default")]
 
 
@@ -251,18 +245,18 @@ def pytest_k8sha_federation_engines(config):
 
 
 def pytest_k8sha_stateful_plugs():
-    return [RedisPlug()]
+    return [RedisOperator()]
 
 
 def pytest_k8sha_storage_systems(config):
     return [
-        Storage(
+        StorageHealthRule(
             "v1",
             "ConfigMap",
             "every pool is online",
             "see its node",
             wrong,
-            applies=lambda pool: "" if pool["metadata"]["name"] == "pool" else "it is no pool",
+            skip_reason=lambda pool: "" if pool["metadata"]["name"] == "pool" else "it is no pool",
         )
     ]
 

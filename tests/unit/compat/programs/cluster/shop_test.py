@@ -2,9 +2,7 @@
 
 import pytest
 
-from pytest_k8sha import apiread, apiwrite, check, expect_denied, nonce
-from pytest_k8sha.chaos.order import order
-from pytest_k8sha.errors import ApiError
+from pytest_k8sha import ApiError, apiread, apiwrite, check, expect_denied, experiment_spec, nonce
 
 
 @check(
@@ -40,7 +38,7 @@ def test_an_administrator_is_not_denied(tenant, cluster, judge):
     promises=["network"],
 )
 def test_a_promise_that_is_not_made(tenant, judge):
-    judge.ok("never looked at")
+    judge.passed("never looked at")
 
 
 def test_a_tenant_is_as_its_model_makes_it(tenant, tenants, cluster):
@@ -76,7 +74,7 @@ def test_the_till_comes_back(chaos, cluster, namespace, availability):
         "metadata": {"name": "t", "namespace": namespace},
     }
     with availability(apiread(cluster), rate=20, objective="longest <= 60s") as probe:
-        (report,) = chaos.run(probe, order("theft", "apply", manifest={"object": theft}))
+        (report,) = chaos.run(probe, experiment_spec("theft", "apply", manifest={"object": theft}))
     assert report.effect == "the till is gone"
 
 

@@ -6,8 +6,8 @@ from pathlib import Path
 
 from pydantic import BaseModel, ConfigDict
 
-from pytest_k8sha.model import Impact
-from pytest_k8sha.providers.base import ClusterState
+from pytest_k8sha import Impact
+from pytest_k8sha.clusters.providers.base import ClusterState
 
 HERE = Path(__file__).parent
 CONFIG = {

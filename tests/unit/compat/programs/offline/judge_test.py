@@ -27,9 +27,9 @@ from pytest_k8sha import (
     promises=[],
 )
 def test_passes(judge):
-    judge.ok("parcel 1", "a book")
-    judge.ok("parcel 2")
-    judge.skip("parcel 3", "it was not ordered here")
+    judge.passed("parcel 1", "a book")
+    judge.passed("parcel 2")
+    judge.skipped("parcel 3", "it was not ordered here")
     assert judge.that(True, "parcel 4", seen="a lamp")
     assert judge.control(True, "the scales work")
     judge.measure("weight", 1.5, "kg", lo=1.4, hi=1.6)
@@ -39,15 +39,15 @@ def test_passes(judge):
 
 @check("APP-JDG-002", "Nothing is broken", severity="high", impact="observe")
 def test_fails(judge):
-    judge.ok("cup 1")
-    judge.bad("cup 2", seen="it has no handle", rule="a cup has a handle", remedy="glue it")
+    judge.passed("cup 1")
+    judge.failed("cup 2", seen="it has no handle", rule="a cup has a handle", remedy="glue it")
     judge.that(False, "cup 3", seen="it leaks")
-    judge.unsure("cup 4", "it is in the dishwasher")
+    judge.inconclusive("cup 4", "it is in the dishwasher")
 
 
 @check("APP-JDG-003", "The scales work", severity="low", impact="observe")
 def test_has_no_control(judge):
-    judge.ok("parcel 1")
+    judge.passed("parcel 1")
     judge.control(False, "the scales show 1 kg for 1 kg")
 
 
@@ -58,7 +58,7 @@ def test_sees_nothing(judge):
 
 @check("APP-JDG-005", "An assertion fails a check", severity="medium", impact="rehearse")
 def test_asserts(judge):
-    judge.ok("x")
+    judge.passed("x")
     assert 1 + 1 == 3, "the sum is wrong"
 
 
@@ -91,7 +91,7 @@ def test_needs_two(fleet, judge):
     impact="observe",
 )
 def test_on_a_cluster(cluster, judge):
-    judge.ok(cluster.name)
+    judge.passed(cluster.name)
 
 
 @pytest.mark.k8sha_impact("observe")

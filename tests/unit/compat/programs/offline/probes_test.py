@@ -8,13 +8,18 @@ from time import monotonic
 
 import pytest
 
-from pytest_k8sha import K8shaError, Target, availability, check
-from pytest_k8sha.chaos.mesh import build
-from pytest_k8sha.chaos.order import order
-from pytest_k8sha.probes.interval import Interval
-from pytest_k8sha.recovery.ledger import Ledger
-from pytest_k8sha.recovery.stores import DbApi, SqlStore
-from pytest_k8sha.recovery.writer import LedgerWriter
+from pytest_k8sha import (
+    Interval,
+    K8shaError,
+    Ledger,
+    LedgerWriter,
+    Target,
+    availability,
+    chaos_mesh,
+    check,
+    experiment_spec,
+)
+from pytest_k8sha.faults.probes.data_loss.stores import DbApi, SqlStore
 
 
 class Shop(BaseHTTPRequestHandler):
@@ -92,11 +97,11 @@ def test_ledger(tmp_path, eventually):
 
 
 def test_orders():
-    web = build.Selected("shop", {"app": "web"})
-    kill = build.pod_kill(web, accept=["foreign"])
+    web = chaos_mesh.Selected("shop", {"app": "web"})
+    kill = chaos_mesh.pod_kill(web, accept=["foreign"])
     assert kill.spec.manifest.object["kind"] == "PodChaos"
-    assert build.partition(web, hold="20s", accept=["foreign"]).spec.hold == 20
-    stop = order(
+    assert chaos_mesh.partition(web, hold="20s", accept=["foreign"]).spec.hold == 20
+    stop = experiment_spec(
         "leader", "stop", members={"component": "etcd", "which": "leader"}, blastRadius="34%"
     )
     assert (stop.name, stop.spec.members.component, stop.spec.limit) == ("leader", "etcd", 34)

@@ -1,1 +1,0 @@
-from pytest_k8sha.systems.chaos_mesh.build import *

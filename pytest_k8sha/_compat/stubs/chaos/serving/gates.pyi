@@ -1,1 +1,0 @@
-from pytest_k8sha.suites.availability.networking.ingress_controllers import *

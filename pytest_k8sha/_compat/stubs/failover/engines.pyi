@@ -1,1 +1,0 @@
-from pytest_k8sha.disaster_recovery.multicluster.engines import *

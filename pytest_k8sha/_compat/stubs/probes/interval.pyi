@@ -1,1 +1,0 @@
-from pytest_k8sha.faults.probes.interval import *
