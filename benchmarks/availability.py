@@ -24,7 +24,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Run
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.rules.workloads.inventory import settled
+from pytest_k8sha.models.workloads.inventory import settled
 
 ROOT = Path(__file__).resolve().parents[1]
 KEYS = "members=3,nodes=6,node-grace=6,toleration=2,cpu=64,pods=400,links=true,encryption=secretbox"

@@ -17,8 +17,8 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.core.runtime import processes
-from pytest_k8sha.systems.kind.engine import Engine
 from tests.kind.chaos_mesh.mesh_chart import local_chart
 from tests.kind.guestbook import BROKEN, FLEET, GOOD, ONCE, guestbook_in
 from tests.kind.kind_clusters import Images

@@ -11,8 +11,8 @@ import tempfile
 from pathlib import Path
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.faults.chaos.lint.linter import lint
-from pytest_k8sha.systems.chaos_mesh.lint.schemas import bundled
+from pytest_k8sha.lint.chaos.chaos_mesh.schemas import bundled
+from pytest_k8sha.lint.chaos.linter import lint
 
 LIMIT = 2.0
 """Seconds that 1,000 manifests may take."""

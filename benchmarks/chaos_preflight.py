@@ -23,10 +23,10 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Run
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.chaos.engines.registry import engine_for
-from pytest_k8sha.faults.chaos.experiment import Experiment
-from pytest_k8sha.faults.chaos.manifests import spec_from_manifest as as_order
-from pytest_k8sha.faults.chaos.spec import ExperimentSpec, experiment_spec
+from pytest_k8sha.experiments.faults.engines.registry import engine_for
+from pytest_k8sha.experiments.faults.experiment import Experiment
+from pytest_k8sha.experiments.faults.manifests import spec_from_manifest as as_order
+from pytest_k8sha.experiments.faults.spec import ExperimentSpec, experiment_spec
 
 LIMIT = 1.0
 SPACE = "shop"

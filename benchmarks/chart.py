@@ -16,10 +16,10 @@ import tempfile
 from functools import partial
 from pathlib import Path
 
+from pytest_k8sha.cli.charts.command import DEFAULT_CLUSTER
 from pytest_k8sha.clusters.providers.local.egress import _EGRESS
 from pytest_k8sha.core.clock import Deadline
 from pytest_k8sha.core.runtime import processes
-from pytest_k8sha.systems.helm.upgrades.command import DEFAULT_CLUSTER
 
 K8SHA = [sys.executable, "-m", "pytest_k8sha.cli"]
 

@@ -21,7 +21,7 @@ from pytest_k8sha.clusters.spec import from_options
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Run
 from pytest_k8sha.core.settings import Settings
-from pytest_k8sha.disaster_recovery.multicluster import drift
+from pytest_k8sha.models.fleet import drift
 
 NAMES = ("east", "west")
 LONGEST = 5.0

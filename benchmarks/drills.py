@@ -15,8 +15,8 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import LABEL_RUN
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.continuity import drill_record
 from pytest_k8sha.drills.conclusion import describe
+from pytest_k8sha.drills.continuity import drill_record
 from tests.drill_files import drill_file
 from tests.integration.helpers.commands import COMMAND_TIMEOUT, Home
 

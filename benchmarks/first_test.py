@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from pytest_k8sha.systems.kind import node_image
-from pytest_k8sha.systems.kind.engine import Engine
+from pytest_k8sha.clusters.providers.kind import node_image
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from tests.kind.example_project import copy_shop
 from tests.kind.kind_clusters import Images
 

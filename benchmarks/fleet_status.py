@@ -23,7 +23,7 @@ from pytest_k8sha.clusters.spec import from_options
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Impact, Run
 from pytest_k8sha.core.settings import Settings
-from pytest_k8sha.disaster_recovery.multicluster.overview import collect_status
+from pytest_k8sha.models.fleet.overview import collect_status
 
 GOOD, HANGING = 15, 5
 MORE = 2.0

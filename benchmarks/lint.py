@@ -12,8 +12,8 @@ from collections import Counter
 from pathlib import Path
 
 from pytest_k8sha.core.runtime import processes
-from pytest_k8sha.rules.lint import linter
-from pytest_k8sha.rules.lint.sources import files
+from pytest_k8sha.lint import linter
+from pytest_k8sha.lint.sources import files
 
 KUBE_SCORE = ["kube-score", "score", "--output-format", "json"]
 

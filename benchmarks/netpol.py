@@ -14,6 +14,8 @@ import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from pytest_k8sha.checks.tenancy.network_isolation.cases import PolicyTestBed
+from pytest_k8sha.checks.tenancy.network_isolation.convergence import stopwatch
 from pytest_k8sha.clusters.fleet import Fleet
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.provisioner import ClusterProvisioner
@@ -21,11 +23,9 @@ from pytest_k8sha.clusters.run import RunFolder
 from pytest_k8sha.clusters.spec import from_options
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.settings import Settings, bundled
-from pytest_k8sha.rules.tenancy.network.probing.agnhost import Agent
-from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import Expected
-from pytest_k8sha.rules.tenancy.network.probing.probe_pods import CONTROL
-from pytest_k8sha.suites.tenancy.network_isolation.cases import PolicyTestBed
-from pytest_k8sha.suites.tenancy.network_isolation.convergence import stopwatch
+from pytest_k8sha.experiments.connections.probing.agnhost import Agent
+from pytest_k8sha.experiments.connections.probing.probe_pods import CONTROL
+from pytest_k8sha.models.network.connectivity_matrix import Expected
 
 DENY = {
     "metadata": {"name": "deny"},

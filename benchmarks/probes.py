@@ -24,9 +24,9 @@ from typing import TYPE_CHECKING
 from benchmarks.outages import KINDS, Server, Truth
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.probes.availability import availability
-from pytest_k8sha.faults.probes.outage import Outage
-from pytest_k8sha.faults.probes.sample import SampleFile
+from pytest_k8sha.experiments.probes.availability import availability
+from pytest_k8sha.experiments.probes.outage import Outage
+from pytest_k8sha.experiments.probes.sample import SampleFile
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator

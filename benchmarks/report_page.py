@@ -13,7 +13,7 @@ from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
 
-from pytest_k8sha import reports
+from pytest_k8sha import results as reports
 from pytest_k8sha.core import clock
 from tests.integration.helpers.browser import Visitor, chromium
 from tests.unit import problem_sample

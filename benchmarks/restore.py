@@ -19,9 +19,9 @@ from pytest_k8sha.clusters.run import RunFolder
 from pytest_k8sha.clusters.spec import ClusterSpec
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.settings import Settings
-from pytest_k8sha.disaster_recovery.backup.manifests import backup, completeness
-from pytest_k8sha.disaster_recovery.backup.manifests.restore import restore
-from pytest_k8sha.disaster_recovery.backup.plan import EtcdPlan
+from pytest_k8sha.experiments.backups.manifests import backup, completeness
+from pytest_k8sha.experiments.backups.manifests.restore import restore
+from pytest_k8sha.experiments.backups.plan import EtcdPlan
 from pytest_k8sha.systems.etcd import content
 from pytest_k8sha.systems.etcd import restore as drill
 from pytest_k8sha.systems.etcd.gateway import Gateway

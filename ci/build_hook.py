@@ -16,7 +16,7 @@ class IndexHook(BuildHookInterface):  # type: ignore[type-arg]  # a release of h
             return
 
         sys.path.insert(0, self.root)
-        from pytest_k8sha.rules import index_file
+        from pytest_k8sha.core.catalogue import index_file
 
         # Not in the source folder, where a checkout would take it for the index of a wheel.
         self._folder = TemporaryDirectory()

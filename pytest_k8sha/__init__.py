@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 __version__ = "0.1.0"
 
 if TYPE_CHECKING:
+    from pytest_k8sha.charts.client import Helm as Helm
     from pytest_k8sha.clusters.cluster import Cluster as Cluster
     from pytest_k8sha.clusters.fleet import Fleet as Fleet
     from pytest_k8sha.clusters.kube.streaming.execute import ExecResult as ExecResult
@@ -21,6 +22,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.verbs.http_messages import Response as Response
     from pytest_k8sha.core.assertions.answers import AccessResult as AccessResult
     from pytest_k8sha.core.assertions.answers import ReachResult as ReachResult
+    from pytest_k8sha.core.catalogue.declaration import Cause as Cause
+    from pytest_k8sha.core.catalogue.declaration import check as check
     from pytest_k8sha.core.errors import ApiError as ApiError
     from pytest_k8sha.core.errors import Inconclusive as Inconclusive
     from pytest_k8sha.core.errors import K8shaError as K8shaError
@@ -33,43 +36,36 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.model import Severity as Severity
     from pytest_k8sha.core.model import Verdict as Verdict
     from pytest_k8sha.core.model import nonce as nonce
-    from pytest_k8sha.disaster_recovery.backup.plan import RestorePlan as RestorePlan
-    from pytest_k8sha.disaster_recovery.failover.scenarios.environment import (
+    from pytest_k8sha.core.verdicts.denial import expect_denied as expect_denied
+    from pytest_k8sha.core.verdicts.judge import Judge as Judge
+    from pytest_k8sha.experiments.backups.plan import RestorePlan as RestorePlan
+    from pytest_k8sha.experiments.failover.scenarios.environment import (
         DrillEnvironment as DrillEnvironment,
     )
-    from pytest_k8sha.disaster_recovery.multicluster.engines import (
-        FederationEngine as FederationEngine,
-    )
-    from pytest_k8sha.disaster_recovery.multicluster.federation import (
-        FederationPlan as FederationPlan,
-    )
-    from pytest_k8sha.disaster_recovery.multicluster.overview import Overview as Overview
-    from pytest_k8sha.faults.chaos.engines.registry import engine_for as engine_for
-    from pytest_k8sha.faults.chaos.experiment import Experiment as Experiment
-    from pytest_k8sha.faults.chaos.spec import experiment_spec as experiment_spec
-    from pytest_k8sha.faults.probes.api import apiread as apiread
-    from pytest_k8sha.faults.probes.api import apiwrite as apiwrite
-    from pytest_k8sha.faults.probes.availability import Probe as Probe
-    from pytest_k8sha.faults.probes.data_loss.ledger import Ledger as Ledger
-    from pytest_k8sha.faults.probes.data_loss.stores import ConfigMapStore as ConfigMapStore
-    from pytest_k8sha.faults.probes.data_loss.writer import LedgerWriter as LedgerWriter
-    from pytest_k8sha.faults.probes.enforced_probe import availability as availability
-    from pytest_k8sha.faults.probes.interval import Interval as Interval
-    from pytest_k8sha.faults.probes.pod_target import inside as inside
-    from pytest_k8sha.faults.probes.target import Target as Target
+    from pytest_k8sha.experiments.faults.chaos_mesh import build
+    from pytest_k8sha.experiments.faults.engines.registry import engine_for as engine_for
+    from pytest_k8sha.experiments.faults.experiment import Experiment as Experiment
+    from pytest_k8sha.experiments.faults.spec import experiment_spec as experiment_spec
+    from pytest_k8sha.experiments.federation.engines import FederationEngine as FederationEngine
+    from pytest_k8sha.experiments.federation.plan import FederationPlan as FederationPlan
+    from pytest_k8sha.experiments.probes.api import apiread as apiread
+    from pytest_k8sha.experiments.probes.api import apiwrite as apiwrite
+    from pytest_k8sha.experiments.probes.availability import Probe as Probe
+    from pytest_k8sha.experiments.probes.enforced_probe import availability as availability
+    from pytest_k8sha.experiments.probes.interval import Interval as Interval
+    from pytest_k8sha.experiments.probes.pod_target import inside as inside
+    from pytest_k8sha.experiments.probes.target import Target as Target
+    from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger as Ledger
+    from pytest_k8sha.experiments.writes.data_loss.stores import ConfigMapStore as ConfigMapStore
+    from pytest_k8sha.experiments.writes.data_loss.writer import LedgerWriter as LedgerWriter
+    from pytest_k8sha.models.fleet.overview import Overview as Overview
+    from pytest_k8sha.models.tenants.guests.model import Guest as Guest
+    from pytest_k8sha.models.tenants.tenant import Persona as Persona
+    from pytest_k8sha.models.tenants.tenant import Tenant as Tenant
     from pytest_k8sha.plugin.fixture_support.chaos_fixture import Chaos as Chaos
     from pytest_k8sha.plugin.fixture_support.fixture_helpers import Applier as Applier
     from pytest_k8sha.plugin.fixture_support.fixture_helpers import Diagnostics as Diagnostics
     from pytest_k8sha.plugin.options import Options as Options
-    from pytest_k8sha.rules.catalogue import Cause as Cause
-    from pytest_k8sha.rules.catalogue import check as check
-    from pytest_k8sha.rules.denial import expect_denied as expect_denied
-    from pytest_k8sha.rules.judge import Judge as Judge
-    from pytest_k8sha.rules.tenancy.guests.model import Guest as Guest
-    from pytest_k8sha.rules.tenancy.tenant import Persona as Persona
-    from pytest_k8sha.rules.tenancy.tenant import Tenant as Tenant
-    from pytest_k8sha.systems.chaos_mesh import build
-    from pytest_k8sha.systems.helm.client import Helm as Helm
     from pytest_k8sha.systems.helm.releases.release import Release as Release
     from pytest_k8sha.systems.helm.releases.release import ReleaseFailed as ReleaseFailed
 
@@ -86,14 +82,14 @@ _EXPORTS = {
     "AccessResult": "core.assertions.answers:AccessResult",
     "ReachResult": "core.assertions.answers:ReachResult",
     "Run": "core.model:Run",
-    "RestorePlan": "disaster_recovery.backup.plan:RestorePlan",
-    "FederationPlan": "disaster_recovery.multicluster.federation:FederationPlan",
-    "DrillEnvironment": "disaster_recovery.failover.scenarios.environment:DrillEnvironment",
-    "Overview": "disaster_recovery.multicluster.overview:Overview",
-    "Guest": "rules.tenancy.guests.model:Guest",
-    "Probe": "faults.probes.availability:Probe",
+    "RestorePlan": "experiments.backups.plan:RestorePlan",
+    "FederationPlan": "experiments.federation.plan:FederationPlan",
+    "DrillEnvironment": "experiments.failover.scenarios.environment:DrillEnvironment",
+    "Overview": "models.fleet.overview:Overview",
+    "Guest": "models.tenants.guests.model:Guest",
+    "Probe": "experiments.probes.availability:Probe",
     "TrafficStats": "clusters.methods.resilience_verbs:TrafficStats",
-    "FederationEngine": "disaster_recovery.multicluster.engines:FederationEngine",
+    "FederationEngine": "experiments.federation.engines:FederationEngine",
     "Chaos": "plugin.fixture_support.chaos_fixture:Chaos",
     "Options": "plugin.options:Options",
     "Applier": "plugin.fixture_support.fixture_helpers:Applier",
@@ -109,29 +105,29 @@ _EXPORTS = {
     "Severity": "core.model:Severity",
     "Verdict": "core.model:Verdict",
     "nonce": "core.model:nonce",
-    "apiread": "faults.probes.api:apiread",
-    "apiwrite": "faults.probes.api:apiwrite",
-    "availability": "faults.probes.enforced_probe:availability",
-    "inside": "faults.probes.pod_target:inside",
-    "Target": "faults.probes.target:Target",
-    "Cause": "rules.catalogue:Cause",
-    "check": "rules.catalogue:check",
-    "expect_denied": "rules.denial:expect_denied",
-    "Judge": "rules.judge:Judge",
-    "Persona": "rules.tenancy.tenant:Persona",
-    "Tenant": "rules.tenancy.tenant:Tenant",
-    "chaos_mesh": "systems.chaos_mesh:build",
-    "Helm": "systems.helm.client:Helm",
+    "apiread": "experiments.probes.api:apiread",
+    "apiwrite": "experiments.probes.api:apiwrite",
+    "availability": "experiments.probes.enforced_probe:availability",
+    "inside": "experiments.probes.pod_target:inside",
+    "Target": "experiments.probes.target:Target",
+    "Cause": "core.catalogue.declaration:Cause",
+    "check": "core.catalogue.declaration:check",
+    "expect_denied": "core.verdicts.denial:expect_denied",
+    "Judge": "core.verdicts.judge:Judge",
+    "Persona": "models.tenants.tenant:Persona",
+    "Tenant": "models.tenants.tenant:Tenant",
+    "chaos_mesh": "experiments.faults.chaos_mesh:build",
+    "Helm": "charts.client:Helm",
     "Release": "systems.helm.releases.release:Release",
     "ReleaseFailed": "systems.helm.releases.release:ReleaseFailed",
     "ApiError": "core.errors:ApiError",
-    "engine_for": "faults.chaos.engines.registry:engine_for",
-    "Experiment": "faults.chaos.experiment:Experiment",
-    "experiment_spec": "faults.chaos.spec:experiment_spec",
-    "Interval": "faults.probes.interval:Interval",
-    "Ledger": "faults.probes.data_loss.ledger:Ledger",
-    "ConfigMapStore": "faults.probes.data_loss.stores:ConfigMapStore",
-    "LedgerWriter": "faults.probes.data_loss.writer:LedgerWriter",
+    "engine_for": "experiments.faults.engines.registry:engine_for",
+    "Experiment": "experiments.faults.experiment:Experiment",
+    "experiment_spec": "experiments.faults.spec:experiment_spec",
+    "Interval": "experiments.probes.interval:Interval",
+    "Ledger": "experiments.writes.data_loss.ledger:Ledger",
+    "ConfigMapStore": "experiments.writes.data_loss.stores:ConfigMapStore",
+    "LedgerWriter": "experiments.writes.data_loss.writer:LedgerWriter",
 }
 """Where each name of the block for type checkers is defined. A test keeps the two equal."""
 

@@ -16,6 +16,24 @@ from pytest_k8sha.core.registry import System as System
 
 # `X as X` exports a name to type checkers. At run time, `_EXPORTS` does.
 if TYPE_CHECKING:
+    from pytest_k8sha.checks.availability.networking.ingress_certificates import (
+        CertificateIssuer,
+        TlsHost,
+    )
+    from pytest_k8sha.checks.availability.networking.ingresses import (
+        IngressController as IngressController,
+    )
+    from pytest_k8sha.checks.availability.stateful.storage import (
+        StorageHealthRule as StorageHealthRule,
+    )
+    from pytest_k8sha.checks.restore.databases.dump_restore import DumpRestore as DumpRestore
+    from pytest_k8sha.checks.restore.databases.dump_stores import DumpBucket
+    from pytest_k8sha.checks.restore.databases.physical_recovery import PhysicalBackup
+    from pytest_k8sha.checks.restore.databases.restorable import (
+        RestorableDatabase as RestorableDatabase,
+    )
+    from pytest_k8sha.checks.restore.rebuild.support import RebuildSupport
+    from pytest_k8sha.checks.restore.volumes import ClaimSource
     from pytest_k8sha.cli.subcommands import Subcommand
     from pytest_k8sha.clusters.cleanup.undo import UndoHandler as UndoHandler
     from pytest_k8sha.clusters.cleanup.undo import begin, end
@@ -37,6 +55,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.add_ons import SidecarInjector as SidecarInjector
     from pytest_k8sha.core.add_ons import SingletonProgram as SingletonProgram
     from pytest_k8sha.core.add_ons import VirtualAddressSystem as VirtualAddressSystem
+    from pytest_k8sha.core.catalogue.declaration import Cause as Cause
+    from pytest_k8sha.core.catalogue.declaration import check as check
     from pytest_k8sha.core.errors import ApiError as ApiError
     from pytest_k8sha.core.errors import EnvironmentFailure as EnvironmentFailure
     from pytest_k8sha.core.errors import FileProblems as FileProblems
@@ -63,123 +83,89 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.model import ObjectRef as ObjectRef
     from pytest_k8sha.core.model import nonce as nonce
     from pytest_k8sha.core.safety.free_text import redact_text as redact_text
+    from pytest_k8sha.core.verdicts.judge import Judge as Judge
     from pytest_k8sha.core.wait import eventually as eventually
-    from pytest_k8sha.disaster_recovery.backup.coverage.tools import BackupTool
-    from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import (
-        DumpRestore as DumpRestore,
-    )
-    from pytest_k8sha.disaster_recovery.backup.databases.dump_stores import DumpBucket
-    from pytest_k8sha.disaster_recovery.backup.databases.physical_recovery import PhysicalBackup
-    from pytest_k8sha.disaster_recovery.backup.databases.restorable import (
-        RestorableDatabase as RestorableDatabase,
-    )
-    from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan, Plan, RestorePlanSection
-    from pytest_k8sha.disaster_recovery.backup.rebuild.support import RebuildSupport
-    from pytest_k8sha.disaster_recovery.databases.engine import Endpoint as Endpoint
-    from pytest_k8sha.disaster_recovery.databases.engine import Engine as Engine
-    from pytest_k8sha.disaster_recovery.databases.engine import Replication as Replication
-    from pytest_k8sha.disaster_recovery.databases.engine import Server as Server
-    from pytest_k8sha.disaster_recovery.databases.engine import Session as Session
-    from pytest_k8sha.disaster_recovery.databases.engine import Status as Status
-    from pytest_k8sha.disaster_recovery.databases.failover_trial import FailoverRemedies
-    from pytest_k8sha.disaster_recovery.databases.operators import Connection as Connection
-    from pytest_k8sha.disaster_recovery.databases.operators import Database as Database
-    from pytest_k8sha.disaster_recovery.databases.operators import (
-        DatabaseOperator as DatabaseOperator,
-    )
-    from pytest_k8sha.disaster_recovery.failover.plan import MechanismKind as MechanismKind
-    from pytest_k8sha.disaster_recovery.failover.scenarios.alert_watch import (
-        AlertSource as AlertSource,
-    )
-    from pytest_k8sha.disaster_recovery.failover.scenarios.alert_watch import (
-        AlertWatcher as AlertWatcher,
-    )
-    from pytest_k8sha.disaster_recovery.multicluster.engines import (
-        FederationEngine as FederationEngine,
-    )
-    from pytest_k8sha.disaster_recovery.multicluster.hub import HubEngine as HubEngine
     from pytest_k8sha.drills.step_kinds.backups import DatastoreBackup
     from pytest_k8sha.drills.step_kinds.workflow_engines import WorkflowEngine as WorkflowEngine
     from pytest_k8sha.drills.step_kinds.workflow_engines import WorkflowStatus as WorkflowStatus
-    from pytest_k8sha.faults.chaos.engine import ChaosEngine as ChaosEngine
-    from pytest_k8sha.faults.chaos.engine import ContainerKiller as ContainerKiller
-    from pytest_k8sha.faults.chaos.engine import ManifestEngine as ManifestEngine
-    from pytest_k8sha.faults.chaos.engine import PartitionBackend as PartitionBackend
-    from pytest_k8sha.faults.chaos.faults import node_fault as node_fault
-    from pytest_k8sha.faults.chaos.faults import pod_fault as pod_fault
-    from pytest_k8sha.faults.chaos.spec import ManifestFormat as ManifestFormat
-    from pytest_k8sha.faults.meshes.mesh import ClusterFailover as ClusterFailover
-    from pytest_k8sha.faults.meshes.mesh import Enrollment as Enrollment
-    from pytest_k8sha.faults.meshes.mesh import MeshService as MeshService
-    from pytest_k8sha.faults.meshes.mesh import ServiceMesh as ServiceMesh
-    from pytest_k8sha.faults.probes.data_loss.ledger_stores import LedgerStore
-    from pytest_k8sha.faults.probes.data_loss.stores import SqlRefused as SqlRefused
-    from pytest_k8sha.faults.probes.data_loss.writes import Record as Record
-    from pytest_k8sha.faults.probes.data_loss.writes import WriteOutcome as WriteOutcome
-    from pytest_k8sha.faults.probes.measurement import Measurement as Measurement
-    from pytest_k8sha.faults.probes.metric_sources import MetricsClient as MetricsClient
-    from pytest_k8sha.faults.probes.metric_sources import MetricSource as MetricSource
-    from pytest_k8sha.reports.nightly.store import Store
-    from pytest_k8sha.rules.address_ranges import AddressRange as AddressRange
-    from pytest_k8sha.rules.address_ranges import Membership as Membership
-    from pytest_k8sha.rules.address_ranges import RangeSource as RangeSource
-    from pytest_k8sha.rules.catalogue import Cause as Cause
-    from pytest_k8sha.rules.catalogue import check as check
-    from pytest_k8sha.rules.judge import Judge as Judge
-    from pytest_k8sha.rules.lint.containers.pods import Container as Container
-    from pytest_k8sha.rules.lint.containers.pods import Scope as Scope
-    from pytest_k8sha.rules.lint.declarations import ALL_IMAGES as ALL_IMAGES
-    from pytest_k8sha.rules.lint.declarations import formats_in as formats_in
-    from pytest_k8sha.rules.lint.declarations import lint_rule as lint_rule
-    from pytest_k8sha.rules.lint.engine.finding import FieldPath as FieldPath
-    from pytest_k8sha.rules.lint.engine.finding import Rule as Rule
-    from pytest_k8sha.rules.lint.for_systems.chaos_linters import ManifestLinter as ManifestLinter
-    from pytest_k8sha.rules.lint.for_systems.config_files import ConfigFormat as ConfigFormat
-    from pytest_k8sha.rules.lint.for_systems.custom_resources import (
-        PassiveResources as PassiveResources,
-    )
-    from pytest_k8sha.rules.lint.for_systems.support import LintSupport as LintSupport
-    from pytest_k8sha.rules.lint.for_systems.system_rules import Image as Image
-    from pytest_k8sha.rules.lint.for_systems.system_rules import LintRules as LintRules
-    from pytest_k8sha.rules.lint.for_systems.text_files import TextFormat as TextFormat
-    from pytest_k8sha.rules.lint.sources.skipped import ReleaseKind as ReleaseKind
-    from pytest_k8sha.rules.tenancy.discovery.namespace_owners import (
+    from pytest_k8sha.experiments.backups.plan import ApplicationPlan, Plan, RestorePlanSection
+    from pytest_k8sha.experiments.databases.engine import Endpoint as Endpoint
+    from pytest_k8sha.experiments.databases.engine import Engine as Engine
+    from pytest_k8sha.experiments.databases.engine import Replication as Replication
+    from pytest_k8sha.experiments.databases.engine import Server as Server
+    from pytest_k8sha.experiments.databases.engine import Session as Session
+    from pytest_k8sha.experiments.databases.engine import Status as Status
+    from pytest_k8sha.experiments.databases.failover_trial import FailoverRemedies
+    from pytest_k8sha.experiments.databases.operators import Connection as Connection
+    from pytest_k8sha.experiments.databases.operators import Database as Database
+    from pytest_k8sha.experiments.databases.operators import DatabaseOperator as DatabaseOperator
+    from pytest_k8sha.experiments.failover.plan import MechanismKind as MechanismKind
+    from pytest_k8sha.experiments.failover.scenarios.alert_watch import AlertSource as AlertSource
+    from pytest_k8sha.experiments.failover.scenarios.alert_watch import AlertWatcher as AlertWatcher
+    from pytest_k8sha.experiments.faults.engine import ChaosEngine as ChaosEngine
+    from pytest_k8sha.experiments.faults.engine import ContainerKiller as ContainerKiller
+    from pytest_k8sha.experiments.faults.engine import ManifestEngine as ManifestEngine
+    from pytest_k8sha.experiments.faults.engine import PartitionBackend as PartitionBackend
+    from pytest_k8sha.experiments.faults.faults import node_fault as node_fault
+    from pytest_k8sha.experiments.faults.faults import pod_fault as pod_fault
+    from pytest_k8sha.experiments.faults.spec import ManifestFormat as ManifestFormat
+    from pytest_k8sha.experiments.federation.engines import FederationEngine as FederationEngine
+    from pytest_k8sha.experiments.federation.hub import HubEngine as HubEngine
+    from pytest_k8sha.experiments.meshes.mesh import ClusterFailover as ClusterFailover
+    from pytest_k8sha.experiments.meshes.mesh import Enrollment as Enrollment
+    from pytest_k8sha.experiments.meshes.mesh import MeshService as MeshService
+    from pytest_k8sha.experiments.meshes.mesh import ServiceMesh as ServiceMesh
+    from pytest_k8sha.experiments.probes.measurement import Measurement as Measurement
+    from pytest_k8sha.experiments.probes.metric_sources import MetricsClient as MetricsClient
+    from pytest_k8sha.experiments.probes.metric_sources import MetricSource as MetricSource
+    from pytest_k8sha.experiments.writes.data_loss.ledger_stores import LedgerStore
+    from pytest_k8sha.experiments.writes.data_loss.stores import SqlRefused as SqlRefused
+    from pytest_k8sha.experiments.writes.data_loss.writes import Record as Record
+    from pytest_k8sha.experiments.writes.data_loss.writes import WriteOutcome as WriteOutcome
+    from pytest_k8sha.lint.containers.pods import Container as Container
+    from pytest_k8sha.lint.containers.pods import Scope as Scope
+    from pytest_k8sha.lint.declarations import ALL_IMAGES as ALL_IMAGES
+    from pytest_k8sha.lint.declarations import formats_in as formats_in
+    from pytest_k8sha.lint.declarations import lint_rule as lint_rule
+    from pytest_k8sha.lint.engine.finding import FieldPath as FieldPath
+    from pytest_k8sha.lint.engine.finding import Rule as Rule
+    from pytest_k8sha.lint.for_systems.chaos_linters import ManifestLinter as ManifestLinter
+    from pytest_k8sha.lint.for_systems.config_files import ConfigFormat as ConfigFormat
+    from pytest_k8sha.lint.for_systems.custom_resources import PassiveResources as PassiveResources
+    from pytest_k8sha.lint.for_systems.support import LintSupport as LintSupport
+    from pytest_k8sha.lint.for_systems.system_rules import Image as Image
+    from pytest_k8sha.lint.for_systems.system_rules import LintRules as LintRules
+    from pytest_k8sha.lint.for_systems.text_files import TextFormat as TextFormat
+    from pytest_k8sha.lint.sources.skipped import ReleaseKind as ReleaseKind
+    from pytest_k8sha.models.admission.policy_engines import AdmissionEngine as AdmissionEngine
+    from pytest_k8sha.models.backups.tools import BackupTool
+    from pytest_k8sha.models.network.addons import NetworkAddon as NetworkAddon
+    from pytest_k8sha.models.network.addons import PolicyEffect as PolicyEffect
+    from pytest_k8sha.models.network.address_ranges import AddressRange as AddressRange
+    from pytest_k8sha.models.network.address_ranges import Membership as Membership
+    from pytest_k8sha.models.network.address_ranges import RangeSource as RangeSource
+    from pytest_k8sha.models.nodes.node_autoscalers import NodeAutoscaler as NodeAutoscaler
+    from pytest_k8sha.models.nodes.node_bound_pods import NodeBoundPods
+    from pytest_k8sha.models.rbac.default_permissions import DefaultPermissions
+    from pytest_k8sha.models.routes.network_components import FlowRelay as FlowRelay
+    from pytest_k8sha.models.routes.network_components import NetworkComponent as NetworkComponent
+    from pytest_k8sha.models.routes.route_apis import RouteAPI as RouteAPI
+    from pytest_k8sha.models.tenants.discovery.namespace_owners import (
         NamespaceManager as NamespaceManager,
     )
-    from pytest_k8sha.rules.tenancy.guests.access import Access as Access
-    from pytest_k8sha.rules.tenancy.guests.model import GuestModel as GuestModel
-    from pytest_k8sha.rules.tenancy.models.namespace import NamespaceModel as NamespaceModel
-    from pytest_k8sha.rules.tenancy.models.operated import OperatedModel as OperatedModel
-    from pytest_k8sha.rules.tenancy.network.addons import NetworkAddon as NetworkAddon
-    from pytest_k8sha.rules.tenancy.network.addons import PolicyEffect as PolicyEffect
-    from pytest_k8sha.rules.tenancy.permissions.default_permissions import DefaultPermissions
-    from pytest_k8sha.rules.tenancy.policy_engines import AdmissionEngine as AdmissionEngine
-    from pytest_k8sha.rules.tenancy.tenant import TenancyModel as TenancyModel
-    from pytest_k8sha.rules.tenancy.tenant import Tenant as Tenant
-    from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import (
-        NodeAutoscaler as NodeAutoscaler,
+    from pytest_k8sha.models.tenants.guests.access import Access as Access
+    from pytest_k8sha.models.tenants.guests.model import GuestModel as GuestModel
+    from pytest_k8sha.models.tenants.tenancy_models.namespace import (
+        NamespaceModel as NamespaceModel,
     )
-    from pytest_k8sha.rules.workloads.cluster_nodes.node_bound_pods import NodeBoundPods
-    from pytest_k8sha.rules.workloads.custom_kinds import WorkloadKind as WorkloadKind
-    from pytest_k8sha.rules.workloads.networking.ingresses import (
-        IngressController as IngressController,
-    )
-    from pytest_k8sha.rules.workloads.networking.network_components import FlowRelay as FlowRelay
-    from pytest_k8sha.rules.workloads.networking.network_components import (
-        NetworkComponent as NetworkComponent,
-    )
-    from pytest_k8sha.rules.workloads.networking.route_apis import RouteAPI as RouteAPI
-    from pytest_k8sha.rules.workloads.operators import WorkloadOperator as WorkloadOperator
-    from pytest_k8sha.rules.workloads.resource_checks import Problem as Problem
-    from pytest_k8sha.rules.workloads.resource_checks import resource_check as resource_check
-    from pytest_k8sha.suites.availability.networking.ingress_certificates import (
-        CertificateIssuer,
-        TlsHost,
-    )
-    from pytest_k8sha.suites.availability.stateful.storage import (
-        StorageHealthRule as StorageHealthRule,
-    )
-    from pytest_k8sha.suites.restore.volumes import ClaimSource
+    from pytest_k8sha.models.tenants.tenancy_models.operated import OperatedModel as OperatedModel
+    from pytest_k8sha.models.tenants.tenant import TenancyModel as TenancyModel
+    from pytest_k8sha.models.tenants.tenant import Tenant as Tenant
+    from pytest_k8sha.models.workloads.custom_kinds import WorkloadKind as WorkloadKind
+    from pytest_k8sha.models.workloads.operators import WorkloadOperator as WorkloadOperator
+    from pytest_k8sha.models.workloads.resource_checks import Problem as Problem
+    from pytest_k8sha.models.workloads.resource_checks import resource_check as resource_check
+    from pytest_k8sha.results.store import Store
 
     begin_fault = begin
     end_fault = end
@@ -232,82 +218,82 @@ _EXPORTS = {
     "nonce": "core.model:nonce",
     "redact_text": "core.safety.free_text:redact_text",
     "eventually": "core.wait:eventually",
-    "DumpRestore": "disaster_recovery.backup.databases.dump_restore:DumpRestore",
-    "Endpoint": "disaster_recovery.databases.engine:Endpoint",
-    "Engine": "disaster_recovery.databases.engine:Engine",
-    "Replication": "disaster_recovery.databases.engine:Replication",
-    "Server": "disaster_recovery.databases.engine:Server",
-    "Session": "disaster_recovery.databases.engine:Session",
-    "Status": "disaster_recovery.databases.engine:Status",
-    "Connection": "disaster_recovery.databases.operators:Connection",
-    "Database": "disaster_recovery.databases.operators:Database",
-    "DatabaseOperator": "disaster_recovery.databases.operators:DatabaseOperator",
-    "MechanismKind": "disaster_recovery.failover.plan:MechanismKind",
-    "AlertSource": "disaster_recovery.failover.scenarios.alert_watch:AlertSource",
-    "AlertWatcher": "disaster_recovery.failover.scenarios.alert_watch:AlertWatcher",
-    "FederationEngine": "disaster_recovery.multicluster.engines:FederationEngine",
-    "HubEngine": "disaster_recovery.multicluster.hub:HubEngine",
+    "DumpRestore": "checks.restore.databases.dump_restore:DumpRestore",
+    "Endpoint": "experiments.databases.engine:Endpoint",
+    "Engine": "experiments.databases.engine:Engine",
+    "Replication": "experiments.databases.engine:Replication",
+    "Server": "experiments.databases.engine:Server",
+    "Session": "experiments.databases.engine:Session",
+    "Status": "experiments.databases.engine:Status",
+    "Connection": "experiments.databases.operators:Connection",
+    "Database": "experiments.databases.operators:Database",
+    "DatabaseOperator": "experiments.databases.operators:DatabaseOperator",
+    "MechanismKind": "experiments.failover.plan:MechanismKind",
+    "AlertSource": "experiments.failover.scenarios.alert_watch:AlertSource",
+    "AlertWatcher": "experiments.failover.scenarios.alert_watch:AlertWatcher",
+    "FederationEngine": "experiments.federation.engines:FederationEngine",
+    "HubEngine": "experiments.federation.hub:HubEngine",
     "WorkflowEngine": "drills.step_kinds.workflow_engines:WorkflowEngine",
     "WorkflowStatus": "drills.step_kinds.workflow_engines:WorkflowStatus",
-    "ChaosEngine": "faults.chaos.engine:ChaosEngine",
-    "ContainerKiller": "faults.chaos.engine:ContainerKiller",
-    "ManifestEngine": "faults.chaos.engine:ManifestEngine",
-    "PartitionBackend": "faults.chaos.engine:PartitionBackend",
-    "node_fault": "faults.chaos.faults:node_fault",
-    "pod_fault": "faults.chaos.faults:pod_fault",
-    "ManifestFormat": "faults.chaos.spec:ManifestFormat",
-    "ClusterFailover": "faults.meshes.mesh:ClusterFailover",
-    "Enrollment": "faults.meshes.mesh:Enrollment",
-    "MeshService": "faults.meshes.mesh:MeshService",
-    "ServiceMesh": "faults.meshes.mesh:ServiceMesh",
-    "Measurement": "faults.probes.measurement:Measurement",
-    "MetricSource": "faults.probes.metric_sources:MetricSource",
-    "MetricsClient": "faults.probes.metric_sources:MetricsClient",
-    "SqlRefused": "faults.probes.data_loss.stores:SqlRefused",
-    "WriteOutcome": "faults.probes.data_loss.writes:WriteOutcome",
-    "Record": "faults.probes.data_loss.writes:Record",
-    "AddressRange": "rules.address_ranges:AddressRange",
-    "Membership": "rules.address_ranges:Membership",
-    "RangeSource": "rules.address_ranges:RangeSource",
-    "Cause": "rules.catalogue:Cause",
-    "check": "rules.catalogue:check",
-    "Judge": "rules.judge:Judge",
-    "ManifestLinter": "rules.lint.for_systems.chaos_linters:ManifestLinter",
-    "ConfigFormat": "rules.lint.for_systems.config_files:ConfigFormat",
-    "Container": "rules.lint.containers.pods:Container",
-    "Scope": "rules.lint.containers.pods:Scope",
-    "PassiveResources": "rules.lint.for_systems.custom_resources:PassiveResources",
-    "ALL_IMAGES": "rules.lint.declarations:ALL_IMAGES",
-    "formats_in": "rules.lint.declarations:formats_in",
-    "lint_rule": "rules.lint.declarations:lint_rule",
-    "FieldPath": "rules.lint.engine.finding:FieldPath",
-    "Rule": "rules.lint.engine.finding:Rule",
-    "ReleaseKind": "rules.lint.sources.skipped:ReleaseKind",
-    "LintSupport": "rules.lint.for_systems.support:LintSupport",
-    "Image": "rules.lint.for_systems.system_rules:Image",
-    "LintRules": "rules.lint.for_systems.system_rules:LintRules",
-    "TextFormat": "rules.lint.for_systems.text_files:TextFormat",
-    "Access": "rules.tenancy.guests.access:Access",
-    "GuestModel": "rules.tenancy.guests.model:GuestModel",
-    "NamespaceManager": "rules.tenancy.discovery.namespace_owners:NamespaceManager",
-    "NetworkAddon": "rules.tenancy.network.addons:NetworkAddon",
-    "PolicyEffect": "rules.tenancy.network.addons:PolicyEffect",
-    "AdmissionEngine": "rules.tenancy.policy_engines:AdmissionEngine",
-    "TenancyModel": "rules.tenancy.tenant:TenancyModel",
-    "Tenant": "rules.tenancy.tenant:Tenant",
-    "WorkloadKind": "rules.workloads.custom_kinds:WorkloadKind",
-    "IngressController": "rules.workloads.networking.ingresses:IngressController",
-    "FlowRelay": "rules.workloads.networking.network_components:FlowRelay",
-    "NetworkComponent": "rules.workloads.networking.network_components:NetworkComponent",
-    "NodeAutoscaler": "rules.workloads.cluster_nodes.node_autoscalers:NodeAutoscaler",
-    "WorkloadOperator": "rules.workloads.operators:WorkloadOperator",
-    "Problem": "rules.workloads.resource_checks:Problem",
-    "resource_check": "rules.workloads.resource_checks:resource_check",
-    "RouteAPI": "rules.workloads.networking.route_apis:RouteAPI",
-    "StorageHealthRule": "suites.availability.stateful.storage:StorageHealthRule",
-    "OperatedModel": "rules.tenancy.models.operated:OperatedModel",
-    "NamespaceModel": "rules.tenancy.models.namespace:NamespaceModel",
-    "RestorableDatabase": "disaster_recovery.backup.databases.restorable:RestorableDatabase",
+    "ChaosEngine": "experiments.faults.engine:ChaosEngine",
+    "ContainerKiller": "experiments.faults.engine:ContainerKiller",
+    "ManifestEngine": "experiments.faults.engine:ManifestEngine",
+    "PartitionBackend": "experiments.faults.engine:PartitionBackend",
+    "node_fault": "experiments.faults.faults:node_fault",
+    "pod_fault": "experiments.faults.faults:pod_fault",
+    "ManifestFormat": "experiments.faults.spec:ManifestFormat",
+    "ClusterFailover": "experiments.meshes.mesh:ClusterFailover",
+    "Enrollment": "experiments.meshes.mesh:Enrollment",
+    "MeshService": "experiments.meshes.mesh:MeshService",
+    "ServiceMesh": "experiments.meshes.mesh:ServiceMesh",
+    "Measurement": "experiments.probes.measurement:Measurement",
+    "MetricSource": "experiments.probes.metric_sources:MetricSource",
+    "MetricsClient": "experiments.probes.metric_sources:MetricsClient",
+    "SqlRefused": "experiments.writes.data_loss.stores:SqlRefused",
+    "WriteOutcome": "experiments.writes.data_loss.writes:WriteOutcome",
+    "Record": "experiments.writes.data_loss.writes:Record",
+    "AddressRange": "models.network.address_ranges:AddressRange",
+    "Membership": "models.network.address_ranges:Membership",
+    "RangeSource": "models.network.address_ranges:RangeSource",
+    "Cause": "core.catalogue.declaration:Cause",
+    "check": "core.catalogue.declaration:check",
+    "Judge": "core.verdicts.judge:Judge",
+    "ManifestLinter": "lint.for_systems.chaos_linters:ManifestLinter",
+    "ConfigFormat": "lint.for_systems.config_files:ConfigFormat",
+    "Container": "lint.containers.pods:Container",
+    "Scope": "lint.containers.pods:Scope",
+    "PassiveResources": "lint.for_systems.custom_resources:PassiveResources",
+    "ALL_IMAGES": "lint.declarations:ALL_IMAGES",
+    "formats_in": "lint.declarations:formats_in",
+    "lint_rule": "lint.declarations:lint_rule",
+    "FieldPath": "lint.engine.finding:FieldPath",
+    "Rule": "lint.engine.finding:Rule",
+    "ReleaseKind": "lint.sources.skipped:ReleaseKind",
+    "LintSupport": "lint.for_systems.support:LintSupport",
+    "Image": "lint.for_systems.system_rules:Image",
+    "LintRules": "lint.for_systems.system_rules:LintRules",
+    "TextFormat": "lint.for_systems.text_files:TextFormat",
+    "Access": "models.tenants.guests.access:Access",
+    "GuestModel": "models.tenants.guests.model:GuestModel",
+    "NamespaceManager": "models.tenants.discovery.namespace_owners:NamespaceManager",
+    "NetworkAddon": "models.network.addons:NetworkAddon",
+    "PolicyEffect": "models.network.addons:PolicyEffect",
+    "AdmissionEngine": "models.admission.policy_engines:AdmissionEngine",
+    "TenancyModel": "models.tenants.tenant:TenancyModel",
+    "Tenant": "models.tenants.tenant:Tenant",
+    "WorkloadKind": "models.workloads.custom_kinds:WorkloadKind",
+    "IngressController": "checks.availability.networking.ingresses:IngressController",
+    "FlowRelay": "models.routes.network_components:FlowRelay",
+    "NetworkComponent": "models.routes.network_components:NetworkComponent",
+    "NodeAutoscaler": "models.nodes.node_autoscalers:NodeAutoscaler",
+    "WorkloadOperator": "models.workloads.operators:WorkloadOperator",
+    "Problem": "models.workloads.resource_checks:Problem",
+    "resource_check": "models.workloads.resource_checks:resource_check",
+    "RouteAPI": "models.routes.route_apis:RouteAPI",
+    "StorageHealthRule": "checks.availability.stateful.storage:StorageHealthRule",
+    "OperatedModel": "models.tenants.tenancy_models.operated:OperatedModel",
+    "NamespaceModel": "models.tenants.tenancy_models.namespace:NamespaceModel",
+    "RestorableDatabase": "checks.restore.databases.restorable:RestorableDatabase",
 }
 """Where each name of the block for type checkers is defined. A test keeps the two equal."""
 

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 @pytest.fixture
 def agnhost() -> Callable[[Cluster], str]:
     """Returns the name of a cluster's probe image, the test server of Kubernetes, once its nodes have the image."""
-    from pytest_k8sha.rules.tenancy.network.probing.probe_pods import ensure_image
+    from pytest_k8sha.experiments.connections.probing.probe_pods import ensure_image
 
     return ensure_image
 

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import yaml
 
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.core.registry import systems
-from pytest_k8sha.rules import mutants
 
 ROOT = Path(__file__).parents[1]
 CANARY = re.compile(r"zq\d+jx", re.IGNORECASE)

@@ -169,7 +169,7 @@ def shell_parser() -> Iterator[None]:
     """Skips each test that parses a shell script, if tree-sitter has no wheel for this platform."""
     with pytest.MonkeyPatch.context() as patch:
         if find_spec("tree_sitter") is None:
-            target = "pytest_k8sha.rules.lint.containers.shell_syntax.has_parser"
+            target = "pytest_k8sha.models.scripts.shell_syntax.has_parser"
             patch.setattr(target, lambda: pytest.skip("not run: tree-sitter is not installed"))
         yield
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.rules.system_checks import built_in_ids
+from pytest_k8sha.core.catalogue.system_checks import built_in_ids
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.mutants import ExpectedFinding, Mutant
+    from pytest_k8sha.checks.mutants import ExpectedFinding, Mutant
 
 FIELDS = ("verdict", "subject", "name", "code", "seen", "rule", "remedy", "object")
 LISTED = 40

@@ -12,11 +12,11 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core import registry
 from pytest_k8sha.core.runtime import processes
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.lint import rules
+from pytest_k8sha.lint import rules
 
 PROJECT = Path(__file__).parents[1] / "examples" / "system-memcached"
 PACKAGE = "k8sha_memcached"

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
+from pytest_k8sha.experiments.failover.http_server import Request, Response, Server
 from tests.beside import served
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from pytest_k8sha.disaster_recovery.backup.manifests.backup import Backup, Key
+from pytest_k8sha.experiments.backups.manifests.backup import Backup, Key
 
 ZONE = "topology.kubernetes.io/zone"
 NAMESPACE = "depot"

@@ -6,10 +6,10 @@ import copy
 import random
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.reports import threshold
-from pytest_k8sha.reports.merge import merge
-from pytest_k8sha.reports.ownership import teams
-from pytest_k8sha.reports.problems import problems, todo_list
+from pytest_k8sha.results import threshold
+from pytest_k8sha.results.merge import merge
+from pytest_k8sha.results.ownership import teams
+from pytest_k8sha.results.problems import problems, todo_list
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -113,7 +113,7 @@ def _plugin() -> Iterator[str]:
 
 def _files_of_causes() -> Iterator[str]:
     """The section about the keys that a file of causes has, besides the arguments of `Cause`."""
-    from pytest_k8sha.reports.problems.cause_table import Cause
+    from pytest_k8sha.results.problems.cause_table import Cause
 
     yield "## `causes.toml`"
     yield "Each table is named after a cause. It has the fields of [`Cause`](#cause) except `code`, and these keys:"

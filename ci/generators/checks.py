@@ -8,10 +8,11 @@ from pathlib import Path
 from pkgutil import resolve_name
 from typing import Any
 
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.cli import catalog
+from pytest_k8sha.core.catalogue import check_index
+from pytest_k8sha.core.catalogue.declaration import Catalogue
 from pytest_k8sha.core.tables import markdown_table
-from pytest_k8sha.rules import check_index, mutants
-from pytest_k8sha.rules.catalogue import Catalogue
 
 ROOT = Path(__file__).resolve().parents[2]
 

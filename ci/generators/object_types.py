@@ -11,7 +11,7 @@ from typing import Any
 from kubernetes.client import models
 
 from pytest_k8sha.clusters.kube.object_types import FILE
-from pytest_k8sha.rules.lint.kinds import INT_OR_TEXT, METRIC_TARGETS, QUANTITIES
+from pytest_k8sha.lint.kinds import INT_OR_TEXT, METRIC_TARGETS, QUANTITIES
 
 OPTIONAL = {
     "V1HTTPHeader": "value",

@@ -13,9 +13,9 @@ from pytest_k8sha.clusters.spec import ClusterSpec, TenantSpec
 from pytest_k8sha.core.settings import ENVIRONMENT
 from pytest_k8sha.core.tables import markdown_table
 from pytest_k8sha.drills import spec as drill
-from pytest_k8sha.faults.chaos import spec as experiment
+from pytest_k8sha.experiments.faults import spec as experiment
+from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 from pytest_k8sha.plugin.options import add_options
-from pytest_k8sha.rules.tenancy.models.registry import Models
 
 if TYPE_CHECKING:
     from pydantic import BaseModel

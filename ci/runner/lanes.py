@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING
 
 from pydantic.dataclasses import dataclass
 
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.core.registry import systems
-from pytest_k8sha.rules import mutants
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence

@@ -28,7 +28,7 @@ COMMANDS = {
     "check": ("checks.check", "Check the current context read-only, and list what to fix first."),
     "run": ("checks.run", "Run the suites and write the report."),
     "whatif": ("checks.whatif", "Rehearse failures, changes and upgrades on a copy of a cluster."),
-    "chart": ("checks.chart", "Install, upgrade and roll back a Helm chart on a test cluster."),
+    "chart": ("charts.chart", "Install, upgrade and roll back a Helm chart on a test cluster."),
     "snapshot": ("checks.snapshot", "Save a cluster to a file, without secret values, for a copy."),
     "nightly": ("production.nightly", "Check clusters read-only, and notify about new findings."),
     "history": (

@@ -8,11 +8,11 @@ from typing import Any
 import click
 
 from pytest_k8sha.cli import console, options
+from pytest_k8sha.core.catalogue import index_file
+from pytest_k8sha.core.catalogue.check_index import bundled_checks
+from pytest_k8sha.core.catalogue.declaration import Catalogue
 from pytest_k8sha.core.registry import has_third_party_systems
 from pytest_k8sha.core.tables import markdown_table
-from pytest_k8sha.rules import index_file
-from pytest_k8sha.rules.catalogue import Catalogue
-from pytest_k8sha.rules.check_index import bundled_checks
 
 COLUMNS = ("id", "title", "suite", "severity", "impact", "requires", "controls", "mutants")
 
@@ -50,7 +50,7 @@ def catalog(folders: tuple[Path, ...], *, markdown: bool, as_json: bool) -> None
 
 def _catalogue(folders: tuple[Path, ...]) -> Catalogue:
     if folders or has_third_party_systems():  # the index has neither
-        from pytest_k8sha.rules import mutants
+        from pytest_k8sha.checks import mutants
 
         return mutants.catalogue_of(folders)
 

@@ -76,7 +76,7 @@ def doctor(cluster: tuple[str, ...], *, prepare: bool, as_json: bool) -> None:
     """
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.clusters.spec import from_options
-    from pytest_k8sha.rules.tenancy.models.registry import Models
+    from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 
     settings = Settings.from_environment()
     registry = Registry()

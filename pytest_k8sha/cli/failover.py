@@ -17,8 +17,8 @@ from pytest_k8sha.core.settings import Settings
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.base import ClusterState
-    from pytest_k8sha.disaster_recovery.failover.mechanisms.base import Mechanism
-    from pytest_k8sha.disaster_recovery.failover.plan import Plan
+    from pytest_k8sha.experiments.failover.mechanisms.base import Mechanism
+    from pytest_k8sha.experiments.failover.plan import Plan
 
 PLAN = click.argument("plan", type=click.Path(path_type=Path, dir_okay=False))
 CLUSTER = click.option(
@@ -96,8 +96,8 @@ def failback(plan: Path, cluster: str) -> None:
 def _mechanism(plan: Path, cluster: str, ceiling: Impact) -> Iterator[tuple[Plan, Mechanism]]:
     """Yields a plan and its mechanism, with access to the cluster whose object the mechanism patches."""
     from pytest_k8sha.cli.production.fleet import opened
-    from pytest_k8sha.disaster_recovery.failover import plan as plans
-    from pytest_k8sha.disaster_recovery.failover.mechanisms.factory import mechanism
+    from pytest_k8sha.experiments.failover import plan as plans
+    from pytest_k8sha.experiments.failover.mechanisms.factory import mechanism
 
     failover_plan = plans.load(plan)
     if cluster:

@@ -17,7 +17,7 @@ from pytest_k8sha.core.settings import Settings
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.model import Impact
-    from pytest_k8sha.disaster_recovery.backup.manifests.backup import Backup
+    from pytest_k8sha.experiments.backups.manifests.backup import Backup
 
 
 @click.group("backup")
@@ -42,7 +42,7 @@ def backup_manifests(cluster: str, *, out: Path, as_json: bool) -> None:
     omitted; metadata.json has the counts. Only you can read the folder, because it holds every Secret.
     """
     from pytest_k8sha.core.model import Impact
-    from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
+    from pytest_k8sha.experiments.backups.manifests import backup as backups
 
     with _opened(cluster, Impact.OBSERVE) as opened, console.working(f"reading {cluster}"):
         written = backups.make(opened, out)
@@ -99,10 +99,10 @@ def restore_manifests(
     """
     from pytest_k8sha.core.model import Impact, Verdict
     from pytest_k8sha.core.safety.redact import Redactor
-    from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
-    from pytest_k8sha.disaster_recovery.backup.manifests import completeness, verification
-    from pytest_k8sha.disaster_recovery.backup.manifests.restore import Exemptions
-    from pytest_k8sha.disaster_recovery.backup.manifests.restore import restore as apply
+    from pytest_k8sha.experiments.backups.manifests import backup as backups
+    from pytest_k8sha.experiments.backups.manifests import completeness, verification
+    from pytest_k8sha.experiments.backups.manifests.restore import Exemptions
+    from pytest_k8sha.experiments.backups.manifests.restore import restore as apply
 
     backup = backups.read(path)
     with (
@@ -153,7 +153,7 @@ def restore_manifests(
 def _add_namespaces(backup: Backup, cluster: Cluster) -> list[str]:
     """Adds the namespaces that the backup's objects need and that neither it nor the cluster has.
     ``kubectl get -n shop`` exports the objects in a namespace, but not the namespace itself."""
-    from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
+    from pytest_k8sha.experiments.backups.manifests.backup import Key
 
     added = []
     for name in sorted({key.namespace for key in backup.objects} - {""}):

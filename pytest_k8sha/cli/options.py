@@ -19,7 +19,7 @@ from pytest_k8sha.core.settings import bundled
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.clusters.spec import FleetSpec
-    from pytest_k8sha.reports.exceptions import Rule
+    from pytest_k8sha.results.exceptions import Rule
 
 OUT = Path("k8sha-out")
 FAIL_ON = ("new", "problems", "critical", "high", "any")
@@ -201,7 +201,7 @@ def _names(
 
 def teams[F: Callable[..., Any]](function: F) -> F:
     """Adds ``--team`` and ``--namespace``, as ``team`` and ``namespace``: tuples for
-    `reports.ownership.teams.select`."""
+    `results.ownership.teams.select`."""
     function = click.option(
         "--namespace",
         multiple=True,
@@ -295,7 +295,7 @@ def split(values: Iterable[str]) -> list[str]:
 
 def suites(values: Iterable[str]) -> list[str]:
     """Returns the bundled suites that ``--suite`` names, or all of them. Raises `UsageError`."""
-    from pytest_k8sha.rules.catalogue import SUITES
+    from pytest_k8sha.core.catalogue.declaration import SUITES
 
     names = split(values)
     for name in names:
@@ -308,7 +308,7 @@ def read_exceptions(path: Path | None) -> tuple[Path, list[Rule]] | None:
     """Returns the exceptions file and its accepted findings, or None without a file. Raises `FileProblems`."""
     if not path and not EXCEPTIONS.exists():
         return None
-    from pytest_k8sha.reports.exceptions import read
+    from pytest_k8sha.results.exceptions import read
 
     return path or EXCEPTIONS, read(path or EXCEPTIONS)
 
@@ -321,7 +321,7 @@ def demo_fleet() -> Path:
 def read_fleet(cluster: tuple[str, ...], fleet: Path | None, registry: Registry) -> FleetSpec:
     """Returns the fleet that the options describe, or the demo fleet. Raises `UsageError` and `FileProblems`."""
     from pytest_k8sha.clusters import spec
-    from pytest_k8sha.rules.tenancy.models.registry import Models
+    from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 
     if cluster and fleet:
         raise UsageError("--cluster and --fleet are mutually exclusive")

@@ -32,21 +32,21 @@ KINDS = {
 }
 
 _MODELS = {
-    "tenant": "pytest_k8sha.rules.tenancy.template:TenantFile",
-    "tenants": "pytest_k8sha.rules.tenancy.discovery.mapping:MappingFile",
-    "prices": "pytest_k8sha.rules.tenancy.resource_usage.prices:Prices",
-    "exceptions": "pytest_k8sha.reports.exceptions:ExceptionsFile",
-    "controls": "pytest_k8sha.reports.controls:ControlMapping",
-    "mutant": "pytest_k8sha.rules.mutants:Mutant",
-    "experiment": "pytest_k8sha.faults.chaos.spec:ExperimentSpec",
-    "restore": "pytest_k8sha.disaster_recovery.backup.plan:Plan",
-    "federation": "pytest_k8sha.disaster_recovery.multicluster.federation:Plan",
-    "failover": "pytest_k8sha.disaster_recovery.failover.plan:Plan",
-    "monitoring": "pytest_k8sha.disaster_recovery.monitoring.plan:MonitoringPlan",
-    "bia": "pytest_k8sha.disaster_recovery.continuity.bia:Bia",
-    "schedule": "pytest_k8sha.disaster_recovery.continuity.schedule:Schedule",
-    "improvements": "pytest_k8sha.disaster_recovery.continuity.improvements:Tracking",
-    "incidents": "pytest_k8sha.disaster_recovery.continuity.incidents:Log",
+    "tenant": "pytest_k8sha.models.tenants.template:TenantFile",
+    "tenants": "pytest_k8sha.models.tenants.discovery.mapping:MappingFile",
+    "prices": "pytest_k8sha.models.tenants.resource_usage.prices:Prices",
+    "exceptions": "pytest_k8sha.results.exceptions:ExceptionsFile",
+    "controls": "pytest_k8sha.drills.controls:ControlMapping",
+    "mutant": "pytest_k8sha.checks.mutants:Mutant",
+    "experiment": "pytest_k8sha.experiments.faults.spec:ExperimentSpec",
+    "restore": "pytest_k8sha.experiments.backups.plan:Plan",
+    "federation": "pytest_k8sha.experiments.federation.plan:Plan",
+    "failover": "pytest_k8sha.experiments.failover.plan:Plan",
+    "monitoring": "pytest_k8sha.experiments.monitoring.plan:MonitoringPlan",
+    "bia": "pytest_k8sha.models.impact_analysis.bia:Bia",
+    "schedule": "pytest_k8sha.drills.continuity.schedule:Schedule",
+    "improvements": "pytest_k8sha.drills.continuity.improvements:Tracking",
+    "incidents": "pytest_k8sha.drills.continuity.incidents:Log",
 }
 """The model of each file type whose schema needs no changes. Only the requested one is imported."""
 
@@ -113,7 +113,7 @@ def _fleet() -> dict[str, Any]:
 
 def _models(definitions: dict[str, Any]) -> None:
     """Restricts a tenant's keys to those of its tenancy model."""
-    from pytest_k8sha.rules.tenancy.models.registry import Models
+    from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 
     models = Models()
     order = definitions["TenantSpec"]

@@ -41,7 +41,7 @@ def _address_or_nowhere(value: str) -> str:
 
 
 class Keyed(Protocol):
-    """The part of a tenancy model that this module needs: the keys that it reads (`rules.tenancy.models`)."""
+    """The part of a tenancy model that this module needs: the keys that it reads (`models.tenants.tenancy_models`)."""
 
     options: type[BaseModel]
 

@@ -60,7 +60,7 @@ def join(arguments: Iterable[object]) -> str:
 def quote(value: object) -> str:
     """Returns a value as one word for a POSIX shell, in a form that terminals, CI logs and reports show unchanged.
 
-    NUL and a final newline have no such form, and stay in the word: `reports.fixes.fix_plan.can_be_printed` detects
+    NUL and a final newline have no such form, and stay in the word: `results.fixes.fix_plan.can_be_printed` detects
     them.
     """
     text = str(value)

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Self, TypedDict, Unpack
 
 from pytest_k8sha.core.assertions.truth import Conclusion, is_true
-from pytest_k8sha.core.fix import Fix  # noqa: TC001 - `reports.fields` reads the annotation
+from pytest_k8sha.core.fix import Fix  # noqa: TC001 - `results.fields` reads the annotation
 from pytest_k8sha.core.model import ObjectRef, Verdict
 
 NOT_APPLICABLE = "not-applicable"
@@ -104,7 +104,7 @@ class Finding(Conclusion):
 
     A finding without a code is identified by ``cause``, or else by its message, ignoring pod names, dates and measured
     values. When you add a code, keep the message unchanged while exceptions without that code exist. For a bundled
-    check, also add the message to ``pytest_k8sha/reports/legacy_findings.toml``.
+    check, also add the message to ``pytest_k8sha/results/legacy_findings.toml``.
     """
 
     subject: str

@@ -19,7 +19,7 @@ from pytest_k8sha.core.runtime import file_locks
 from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.safety.written_credentials import mask_prose
 from pytest_k8sha.core.settings import Settings
-from pytest_k8sha.disaster_recovery.continuity.drill_record import same_person
+from pytest_k8sha.drills.continuity.drill_record import same_person
 from pytest_k8sha.drills.spec import RaisedFinding
 
 _QUOTES = "\"'\u2018\u2019\u201c\u201d"

@@ -18,23 +18,23 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.drills import database_ledger
 from pytest_k8sha.drills.database_ledger import LeaderStore as LeaderStore
 from pytest_k8sha.drills.two_writers import Writers
-from pytest_k8sha.faults.probes.api import apiread
-from pytest_k8sha.faults.probes.availability import availability
-from pytest_k8sha.faults.probes.data_loss import ledger_stores
-from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
-from pytest_k8sha.faults.probes.data_loss.stores import ConfigMapStore, HttpStore
-from pytest_k8sha.faults.probes.measurement import Measurement
-from pytest_k8sha.faults.probes.polling import Poller
-from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
-from pytest_k8sha.faults.probes.target import Target
+from pytest_k8sha.experiments.probes.api import apiread
+from pytest_k8sha.experiments.probes.availability import availability
+from pytest_k8sha.experiments.probes.measurement import Measurement
+from pytest_k8sha.experiments.probes.polling import Poller
+from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
+from pytest_k8sha.experiments.probes.target import Target
+from pytest_k8sha.experiments.writes.data_loss import ledger_stores
+from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
+from pytest_k8sha.experiments.writes.data_loss.stores import ConfigMapStore, HttpStore
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.drills import spec
     from pytest_k8sha.drills.environment import Environment
-    from pytest_k8sha.faults.probes.data_loss.loss import Loss
-    from pytest_k8sha.faults.probes.data_loss.writer import Writer
-    from pytest_k8sha.faults.probes.interval import Interval
+    from pytest_k8sha.experiments.probes.interval import Interval
+    from pytest_k8sha.experiments.writes.data_loss.loss import Loss
+    from pytest_k8sha.experiments.writes.data_loss.writer import Writer
 
 
 @dataclass(frozen=True)
@@ -120,7 +120,7 @@ def start_probe(probe: spec.Probe, environment: Environment, stack: ExitStack) -
     if probe.api:
         target = apiread(environment.cluster(probe.cluster))
     elif probe.inside:
-        from pytest_k8sha.faults.probes.pod_target import inside
+        from pytest_k8sha.experiments.probes.pod_target import inside
 
         target = inside(
             environment.cluster(probe.cluster),
@@ -193,7 +193,7 @@ def _is_of_failover_plan(options: spec.Ledger, environment: Environment) -> bool
 
 def _write_to_members(options: spec.Ledger, environment: Environment, stack: ExitStack) -> Writes:
     """Writes to the service of the failover plan as its users do, and also to each member directly."""
-    from pytest_k8sha.disaster_recovery.failover.scenarios.traffic import DIRECT_RATE, Store
+    from pytest_k8sha.experiments.failover.scenarios.traffic import DIRECT_RATE, Store
 
     plan = environment.failover.plan
     writers = Writers([name for name, member in plan.members.items() if not member.url])
@@ -216,7 +216,7 @@ def _write_to_members(options: spec.Ledger, environment: Environment, stack: Exi
 
 def _open_book(service: str, environment: Environment, stack: ExitStack) -> str:
     """Returns a new name for the records of one client. They are deleted through ``service`` when ``stack`` closes."""
-    from pytest_k8sha.disaster_recovery.failover.scenarios.traffic import forget
+    from pytest_k8sha.experiments.failover.scenarios.traffic import forget
 
     book = nonce("drill")
     url = f"{service.rstrip('/')}/{book}"
@@ -248,7 +248,7 @@ def _store(options: spec.Ledger, environment: Environment, stack: ExitStack) -> 
         return str(store), store
 
     if options.storage_class:
-        from pytest_k8sha.faults.probes.data_loss.volume_store import volume_store
+        from pytest_k8sha.experiments.writes.data_loss.volume_store import volume_store
 
         cluster = environment.cluster(options.cluster)
         where = cluster.create_namespace("k8sha-drill"), options.storage_class, options.node

@@ -9,7 +9,7 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Literal
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.continuity.drill_record import (
+from pytest_k8sha.drills.continuity.drill_record import (
     AFTER_REMOVAL,
     Diagnosis,
     DrillResult,
@@ -18,14 +18,14 @@ from pytest_k8sha.disaster_recovery.continuity.drill_record import (
     Status,
     StepEntry,
 )
-from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillFinding as Finding
+from pytest_k8sha.drills.continuity.drill_record import DrillFinding as Finding
 from pytest_k8sha.drills.two_writers import simultaneous_writers
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.context import Context
     from pytest_k8sha.drills.two_writers import Writers
-    from pytest_k8sha.faults.probes.interval import Interval
-    from pytest_k8sha.faults.probes.outage import Fault
+    from pytest_k8sha.experiments.probes.interval import Interval
+    from pytest_k8sha.experiments.probes.outage import Fault
 
     _Severity = Literal["low", "medium", "high"]
 

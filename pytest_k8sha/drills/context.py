@@ -14,14 +14,14 @@ from pytest_k8sha.core.notifications.delivery import Delivery, Notification, sen
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.drills.monitor import Monitor
 from pytest_k8sha.drills.outage_causes.database_causes import DatabaseSearch
-from pytest_k8sha.faults.chaos.experiment import ABORT_POLL_INTERVAL as LOOK_EVERY
-from pytest_k8sha.faults.chaos.experiment import Aborted, Experiment
+from pytest_k8sha.experiments.faults.experiment import ABORT_POLL_INTERVAL as LOOK_EVERY
+from pytest_k8sha.experiments.faults.experiment import Aborted, Experiment
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.checkpoint import Checkpoint
     from pytest_k8sha.drills.environment import Environment
     from pytest_k8sha.drills.recorder import Recorder
-    from pytest_k8sha.faults.probes.outage import Fault
+    from pytest_k8sha.experiments.probes.outage import Fault
 
 
 @dataclass(frozen=True)

@@ -10,14 +10,14 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.disaster_recovery.databases import operators
-from pytest_k8sha.disaster_recovery.databases.engine import Status
-from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase, TableConnection
-from pytest_k8sha.faults.probes.data_loss.writes import Record, WriteOutcome
+from pytest_k8sha.experiments.databases import operators
+from pytest_k8sha.experiments.databases.engine import Status
+from pytest_k8sha.experiments.databases.pod_database import PodDatabase, TableConnection
+from pytest_k8sha.experiments.writes.data_loss.writes import Record, WriteOutcome
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.databases.operators import Connection, Database
     from pytest_k8sha.drills import spec
+    from pytest_k8sha.experiments.databases.operators import Connection, Database
 
 ELECTION_TIMEOUT = 30.0
 

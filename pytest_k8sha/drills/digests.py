@@ -9,7 +9,7 @@ from pathlib import Path
 
 from pytest_k8sha.core.safety.redact import Redactor, is_credential
 from pytest_k8sha.core.yaml_io.encoding import decoded
-from pytest_k8sha.disaster_recovery.continuity.drill_record import InputFile
+from pytest_k8sha.drills.continuity.drill_record import InputFile
 
 CREDENTIALS = "credentials"
 """The purpose of a file that is known to hold secrets."""

@@ -12,16 +12,16 @@ from pytest_k8sha import __version__
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.safety.redact import Redactor
 from pytest_k8sha.core.yaml_io.encoding import decoded
-from pytest_k8sha.disaster_recovery.continuity import drill_record
 from pytest_k8sha.drills import command_masks
+from pytest_k8sha.drills.continuity import drill_record
 from pytest_k8sha.drills.spec import DrillSpec, DrillStep, Location, SiteLoss, step_id, walk
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.spec import ClusterSpec
     from pytest_k8sha.core.notifications.receivers import Receiver
-    from pytest_k8sha.faults.chaos.abort import Abort
-    from pytest_k8sha.faults.chaos.spec import ExperimentSpec
-    from pytest_k8sha.faults.probes.objective import Clause
+    from pytest_k8sha.experiments.faults.abort import Abort
+    from pytest_k8sha.experiments.faults.spec import ExperimentSpec
+    from pytest_k8sha.experiments.probes.objective import Clause
 
 _PHASES: dict[object, Any] = {
     "setup": "before",

@@ -6,15 +6,15 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.disaster_recovery.continuity import cluster_facts
-from pytest_k8sha.disaster_recovery.continuity.index import entries, snapshot
-from pytest_k8sha.disaster_recovery.continuity.index.writer import IndexWriter
-from pytest_k8sha.reports.nightly.store import FolderStore
+from pytest_k8sha.drills.continuity import cluster_facts
+from pytest_k8sha.drills.continuity.index import entries, snapshot
+from pytest_k8sha.drills.continuity.index.writer import IndexWriter
+from pytest_k8sha.results.store import FolderStore
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
+    from pytest_k8sha.drills.continuity.drill_record import DrillResult
     from pytest_k8sha.drills.drill import Drill
 
 

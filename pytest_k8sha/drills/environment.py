@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.checks.undo_handlers import WAYS
 from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.clusters.cleanup.recover import sweep
 from pytest_k8sha.clusters.cleanup.undo_names import HOME, PATCH
@@ -21,17 +22,16 @@ from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.settings import Settings
-from pytest_k8sha.disaster_recovery.continuity.cluster_facts import NODE_CAPABILITIES
-from pytest_k8sha.faults.chaos.lock import ClusterLock
-from pytest_k8sha.suites.undo_handlers import WAYS
+from pytest_k8sha.drills.continuity.cluster_facts import NODE_CAPABILITIES
+from pytest_k8sha.experiments.faults.lock import ClusterLock
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.providers.base import Progress
     from pytest_k8sha.clusters.run import RunFolder
-    from pytest_k8sha.disaster_recovery.databases.operators import Database
-    from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment
     from pytest_k8sha.drills.drill import Drill
+    from pytest_k8sha.experiments.databases.operators import Database
+    from pytest_k8sha.experiments.failover.scenarios.environment import DrillEnvironment
 
 LOCK_SECONDS = 600.0
 
@@ -60,8 +60,8 @@ class Environment:
 
     def databases(self, cluster: str, namespace: str) -> list[Database]:
         """Returns the databases of a namespace: those that the cluster's restore plan names, and those discovered."""
-        from pytest_k8sha.disaster_recovery.backup import plan
-        from pytest_k8sha.disaster_recovery.databases import operators
+        from pytest_k8sha.experiments.backups import plan
+        from pytest_k8sha.experiments.databases import operators
 
         path = self.drill.clusters[self.drill.cluster_name(cluster)].restore
         return operators.discover(
@@ -124,12 +124,12 @@ class Environment:
             for image in dict.fromkeys([*order.build, *order.images]):
                 cluster.load_image(image, order.build.get(image))
             if order.apply:
-                from pytest_k8sha.rules.tenancy.network.probing.probe_pods import image_of
+                from pytest_k8sha.experiments.connections.probing.probe_pods import image_of
 
                 cluster.apply(manifests.load(order.apply, {"image": image_of(cluster)}))
 
         if self.drill.spec.failover == "example":
-            from pytest_k8sha.disaster_recovery.failover.mechanisms.factory import example_service
+            from pytest_k8sha.experiments.failover.mechanisms.factory import example_service
 
             self._progress("starting the example service")
             example = example_service(self.clusters, self.folder.private / "example")
@@ -138,7 +138,7 @@ class Environment:
     @cached_property
     def failover(self) -> DrillEnvironment:
         """The failover plan with its mechanism and clusters, opened on first use."""
-        from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment
+        from pytest_k8sha.experiments.failover.scenarios.environment import DrillEnvironment
 
         if self.failover_plan is None:
             raise EnvironmentFailure("the example service is not running")

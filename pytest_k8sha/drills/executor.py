@@ -12,17 +12,17 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.drills import standby
 from pytest_k8sha.drills.context import Context, StepOutcome
 from pytest_k8sha.drills.spec import DrillStep, Location, step_id, walk
 from pytest_k8sha.drills.step_kinds import actions, database_recovery, faults, questions, workflows
 from pytest_k8sha.drills.step_kinds.backups import Backups
 from pytest_k8sha.drills.step_kinds.verify import verify
-from pytest_k8sha.faults.chaos.experiment import Aborted
-from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.experiments.faults.experiment import Aborted
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.continuity.drill_record import StepEntry
+    from pytest_k8sha.drills.continuity.drill_record import StepEntry
 
 
 class Executor:

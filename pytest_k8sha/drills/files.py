@@ -22,8 +22,8 @@ from pytest_k8sha.drills import spec as drill_spec
 from pytest_k8sha.drills.drill import Drill
 from pytest_k8sha.drills.spec import STEP_LISTS, DrillSpec
 from pytest_k8sha.drills.validation import Validation
-from pytest_k8sha.faults.chaos import spec as experiment_spec
-from pytest_k8sha.rules.tenancy.models.registry import Models
+from pytest_k8sha.experiments.faults import spec as experiment_spec
+from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 
 _STEP = {"name": "-", "wait": "0s"}
 _REQUIRED = {"scenario": "-", "people": {"operator": "a", "approver": "b"}, "steps": [_STEP]}

@@ -17,16 +17,16 @@ from pytest_k8sha.clusters.verbs.sources import CHART
 from pytest_k8sha.core import clock, plan_file, renamed_tests
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.yaml_io import SUFFIXES
-from pytest_k8sha.disaster_recovery.backup import plan as restore_plan
-from pytest_k8sha.disaster_recovery.failover import plan as failover_plan
 from pytest_k8sha.drills import digests
 from pytest_k8sha.drills.digests import CREDENTIALS
 from pytest_k8sha.drills.spec import DrillStep, walk
-from pytest_k8sha.rules.lint.sources import unrendered
+from pytest_k8sha.experiments.backups import plan as restore_plan
+from pytest_k8sha.experiments.failover import plan as failover_plan
+from pytest_k8sha.lint.sources import unrendered
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.spec import ClusterSpec
-    from pytest_k8sha.disaster_recovery.continuity.drill_record import InputFile
+    from pytest_k8sha.drills.continuity.drill_record import InputFile
     from pytest_k8sha.drills.drill import Drill
 
 _Files = Iterator[tuple[Path, str]]

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.faults.chaos.abort import MAX_SAMPLE_DELAY as LATE
-from pytest_k8sha.faults.chaos.abort import Abort
-from pytest_k8sha.faults.probes.interval import Interval, worst
-from pytest_k8sha.faults.probes.objective import Clause, Objective
-from pytest_k8sha.faults.probes.outage import STEADY_COUNT, STEADY_SECONDS, Fault, Outage, span
-from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
+from pytest_k8sha.experiments.faults.abort import MAX_SAMPLE_DELAY as LATE
+from pytest_k8sha.experiments.faults.abort import Abort
+from pytest_k8sha.experiments.probes.interval import Interval, worst
+from pytest_k8sha.experiments.probes.objective import Clause, Objective
+from pytest_k8sha.experiments.probes.outage import STEADY_COUNT, STEADY_SECONDS, Fault, Outage, span
+from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.clients import Source, Writes

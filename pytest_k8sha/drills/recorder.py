@@ -16,8 +16,8 @@ from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.model import Run, Verdict, nonce
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.safety.redact import Redactor
-from pytest_k8sha.disaster_recovery.continuity import drill_record
-from pytest_k8sha.disaster_recovery.continuity.drill_record import (
+from pytest_k8sha.drills.continuity import drill_record
+from pytest_k8sha.drills.continuity.drill_record import (
     Attachment,
     DrillResult,
     End,
@@ -25,7 +25,7 @@ from pytest_k8sha.disaster_recovery.continuity.drill_record import (
     Event,
     EventKind,
 )
-from pytest_k8sha.disaster_recovery.continuity.index.entries import RECORD_FIELD
+from pytest_k8sha.drills.continuity.index.entries import RECORD_FIELD
 
 ATTACHMENTS = {
     "drill.yaml": "the drill file",

@@ -5,6 +5,7 @@ from __future__ import annotations
 import threading
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.checks.undo_handlers import WAYS
 from pytest_k8sha.clusters.cleanup import recover as runs
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.run import RunFolder
@@ -13,19 +14,18 @@ from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError, UsageError
 from pytest_k8sha.core.model import Run, Verdict, nonce
 from pytest_k8sha.core.notifications.delivery import index_line
 from pytest_k8sha.core.runtime.processes import ProcessId
-from pytest_k8sha.disaster_recovery.continuity import drill_record
 from pytest_k8sha.drills import conclusion, drill_index, files
 from pytest_k8sha.drills.checkpoint import Checkpoint
 from pytest_k8sha.drills.context import Context
+from pytest_k8sha.drills.continuity import drill_record
 from pytest_k8sha.drills.environment import Environment
 from pytest_k8sha.drills.executor import Executor
 from pytest_k8sha.drills.recorder import Recorder
 from pytest_k8sha.drills.spec import step_id
-from pytest_k8sha.suites.undo_handlers import WAYS
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.base import Progress
-    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
+    from pytest_k8sha.drills.continuity.drill_record import DrillResult
     from pytest_k8sha.drills.drill import Drill
 
 
@@ -205,13 +205,13 @@ def list_end(checkpoint: Checkpoint, progress: Progress) -> dict[str, Any] | Non
 
 def publish(checkpoint: Checkpoint, drill: Drill | None, progress: Progress) -> DrillResult:
     """Writes the report and the improvements from the closed record. A failure of either changes no verdict."""
-    from pytest_k8sha.reports import drill as report
+    from pytest_k8sha.drills import report
 
     result = drill_record.load(checkpoint.out)[-1]
     try:
         progress(f"report: {report.write(result, checkpoint.out)}")
         if drill and drill.spec.improvements:
-            from pytest_k8sha.disaster_recovery.continuity import follow_up
+            from pytest_k8sha.drills.continuity import follow_up
 
             for line in follow_up.after_drill(drill.path.parent / drill.spec.improvements, result):
                 progress(line)

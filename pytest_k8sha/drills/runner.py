@@ -16,15 +16,15 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.notifications.safe_text import SafeText
 from pytest_k8sha.core.runtime.signals import Interruption
 from pytest_k8sha.core.settings import Settings
-from pytest_k8sha.disaster_recovery.continuity import drill_record
 from pytest_k8sha.drills import clients, conclusion, drill_index, inputs, recovery
 from pytest_k8sha.drills.checkpoint import Checkpoint
 from pytest_k8sha.drills.context import Context
+from pytest_k8sha.drills.continuity import drill_record
 from pytest_k8sha.drills.environment import Environment
 from pytest_k8sha.drills.executor import Executor
 from pytest_k8sha.drills.outage_causes.outage_watcher import OutageWatcher
 from pytest_k8sha.drills.recorder import Recorder
-from pytest_k8sha.faults.chaos.experiment import SETTLE, Aborted
+from pytest_k8sha.experiments.faults.experiment import SETTLE, Aborted
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.base import Progress

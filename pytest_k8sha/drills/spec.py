@@ -19,8 +19,8 @@ from pydantic import (
 )
 
 from pytest_k8sha.core.plan_file import Date, PlanModel, plain_text
-from pytest_k8sha.faults.chaos.spec import Seconds, Spec
-from pytest_k8sha.faults.probes.steady_query import SteadyQuery
+from pytest_k8sha.experiments.faults.spec import Seconds, Spec
+from pytest_k8sha.experiments.probes.steady_query import SteadyQuery
 
 KINDS = (
     "experiment",

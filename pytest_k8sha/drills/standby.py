@@ -16,7 +16,7 @@ from pytest_k8sha.drills.spec import Standby
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.disaster_recovery.failover.plan import FailoverMember
+    from pytest_k8sha.experiments.failover.plan import FailoverMember
 
 CLASSES = ("cold", "warm", "hot")
 _REQUEST_TIMEOUT = 5.0

@@ -9,14 +9,16 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.restore.databases.physical_recovery import find_backup
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.verbs import conditions, sources
 from pytest_k8sha.core import renamed_tests
+from pytest_k8sha.core.catalogue.check_index import installed_checks
+from pytest_k8sha.core.catalogue.declaration import ID_PATTERN, SUITES
+from pytest_k8sha.core.catalogue.system_checks import bundled_nodes
 from pytest_k8sha.core.errors import FileProblem, FileProblems, K8shaError, UsageError
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.disaster_recovery.backup import plan as restore_plan
-from pytest_k8sha.disaster_recovery.backup.databases.physical_recovery import find_backup
 from pytest_k8sha.drills.spec import (
     Condition,
     DrillStep,
@@ -28,14 +30,12 @@ from pytest_k8sha.drills.spec import (
     step_id,
 )
 from pytest_k8sha.drills.step_kinds import workflow_engines
-from pytest_k8sha.faults.chaos.spec import ExperimentSpec, Metadata, Spec
-from pytest_k8sha.rules.catalogue import ID_PATTERN, SUITES
-from pytest_k8sha.rules.check_index import installed_checks
-from pytest_k8sha.rules.system_checks import bundled_nodes
+from pytest_k8sha.experiments.backups import plan as restore_plan
+from pytest_k8sha.experiments.faults.spec import ExperimentSpec, Metadata, Spec
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.failover import plan as failover_plan
     from pytest_k8sha.drills.drill import Drill
+    from pytest_k8sha.experiments.failover import plan as failover_plan
 
 STEADY_STATE_KINDS = ("wait", "query", "verify", "command", "manual")
 
@@ -241,8 +241,8 @@ class StepValidation:
         """Validates an experiment step, and stores its experiment in the drill. A site loss has
         none.
         """
-        from pytest_k8sha.faults.chaos import files
-        from pytest_k8sha.faults.chaos.manifests import checked
+        from pytest_k8sha.experiments.faults import files
+        from pytest_k8sha.experiments.faults.manifests import checked
 
         match step.experiment:
             case SiteLoss(lose=part):

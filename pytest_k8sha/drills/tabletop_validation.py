@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.safety.written_credentials import mask_prose
-from pytest_k8sha.disaster_recovery.continuity.drill_record import same_person
+from pytest_k8sha.drills.continuity.drill_record import same_person
 from pytest_k8sha.drills.spec import DrillSpec, Held, Location, Manual, walk
 
 _Errors = Iterator[tuple[Location, str]]

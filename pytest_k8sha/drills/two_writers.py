@@ -11,11 +11,15 @@ from itertools import pairwise
 from math import inf
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.faults.probes.data_loss.split_brain import AcknowledgedWrite, taken, writer_terms
+from pytest_k8sha.experiments.writes.data_loss.split_brain import (
+    AcknowledgedWrite,
+    taken,
+    writer_terms,
+)
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.failover.scenarios.traffic import Store
-    from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
+    from pytest_k8sha.experiments.failover.scenarios.traffic import Store
+    from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
 
 RETURNS = 2
 """How often a member must write again after another has taken over. Once is what an automatic failback does."""

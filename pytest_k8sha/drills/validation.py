@@ -8,18 +8,18 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.network import http_request
 from pytest_k8sha.core.notifications.receivers import resolve
-from pytest_k8sha.disaster_recovery.backup import plan as restore_plan
-from pytest_k8sha.disaster_recovery.continuity import bia
-from pytest_k8sha.disaster_recovery.continuity.drill_record import same_person
-from pytest_k8sha.disaster_recovery.failover import plan as failover_plan
 from pytest_k8sha.drills import tabletop_validation
+from pytest_k8sha.drills.continuity.drill_record import same_person
 from pytest_k8sha.drills.spec import KINDS, Condition, DrillStep, Standby, walk
 from pytest_k8sha.drills.step_validation import StepValidation, exactly_one
-from pytest_k8sha.faults.chaos.abort import Abort
-from pytest_k8sha.faults.probes.data_loss import ledger_stores
-from pytest_k8sha.faults.probes.objective import Clause, Objective
-from pytest_k8sha.faults.probes.pod_target import check_askable
-from pytest_k8sha.faults.probes.target import Target
+from pytest_k8sha.experiments.backups import plan as restore_plan
+from pytest_k8sha.experiments.failover import plan as failover_plan
+from pytest_k8sha.experiments.faults.abort import Abort
+from pytest_k8sha.experiments.probes.objective import Clause, Objective
+from pytest_k8sha.experiments.probes.pod_target import check_askable
+from pytest_k8sha.experiments.probes.target import Target
+from pytest_k8sha.experiments.writes.data_loss import ledger_stores
+from pytest_k8sha.models.impact_analysis import bia
 
 
 class Validation(StepValidation):
@@ -193,7 +193,7 @@ class Validation(StepValidation):
 
     def _improvements(self) -> None:
         if self.drill.spec.improvements:
-            from pytest_k8sha.disaster_recovery.continuity import follow_up
+            from pytest_k8sha.drills.continuity import follow_up
 
             follow_up.check(
                 self.drill.path.parent / self.drill.spec.improvements, self.drill.spec.verifies

@@ -96,7 +96,7 @@ def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> pytest.Col
     if not any(map(parent.session.isinitpath, paths)):
         return None
 
-    from pytest_k8sha.plugin.collection.drill_items import DrillFile
+    from pytest_k8sha.drills.plugin.drill_items import DrillFile
 
     return DrillFile.from_parent(parent, path=file_path)
 

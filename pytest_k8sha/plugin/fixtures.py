@@ -17,19 +17,19 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.fleet import Fleet
     from pytest_k8sha.core.model import Run
-    from pytest_k8sha.disaster_recovery.backup.plan import RestorePlan
-    from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment
-    from pytest_k8sha.disaster_recovery.multicluster.engines import FederationEngine
-    from pytest_k8sha.disaster_recovery.multicluster.federation import FederationPlan
-    from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
-    from pytest_k8sha.faults.probes.availability import Probe
+    from pytest_k8sha.core.verdicts.judge import Judge
+    from pytest_k8sha.experiments.backups.plan import RestorePlan
+    from pytest_k8sha.experiments.failover.scenarios.environment import DrillEnvironment
+    from pytest_k8sha.experiments.federation.engines import FederationEngine
+    from pytest_k8sha.experiments.federation.plan import FederationPlan
+    from pytest_k8sha.experiments.probes.availability import Probe
+    from pytest_k8sha.models.fleet.overview import Overview
+    from pytest_k8sha.models.tenants.guests.model import Guest
+    from pytest_k8sha.models.tenants.tenant import Tenant
     from pytest_k8sha.plugin.fixture_support.chaos_fixture import Chaos
     from pytest_k8sha.plugin.fixture_support.fixture_helpers import Applier, Diagnostics
     from pytest_k8sha.plugin.options import Options
     from pytest_k8sha.plugin.session import Session
-    from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.tenancy.guests.model import Guest
-    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 
 @pytest.fixture(scope="session")
@@ -108,7 +108,7 @@ def fleet_overview(_k8sha: Session) -> Overview:
             for status in fleet_overview.statuses:
                 assert status.is_reachable, f"{status.name}: {status.failure}"
     """
-    from pytest_k8sha.suites.failover.fleet import look
+    from pytest_k8sha.checks.failover.fleet import look
 
     return look(_k8sha.fleet)
 
@@ -136,7 +136,7 @@ def federation_engine(_k8sha: Session, fleet: Fleet) -> FederationEngine:
         def test_the_engine_reaches_every_cluster(federation_engine, fleet):
             assert set(federation_engine.members()) == set(fleet)
     """
-    from pytest_k8sha.disaster_recovery.multicluster.hub import HubEngine
+    from pytest_k8sha.experiments.federation.hub import HubEngine
 
     engine = _k8sha.engines[_k8sha.federation.engine](fleet)
     if isinstance(engine, HubEngine):
@@ -151,7 +151,7 @@ def failover(
     """The clusters and the mechanism of the failover plan. Without a plan, the test is not evaluated.
 
     ``failover.mechanism.switch("west")`` moves the service, and
-    `pytest_k8sha.disaster_recovery.failover.scenarios.scenarios` tests that under traffic. `k8sha schema failover`
+    `pytest_k8sha.experiments.failover.scenarios.scenarios` tests that under traffic. `k8sha schema failover`
     lists the keys of the plan.
 
     For example::
@@ -162,7 +162,7 @@ def failover(
             assert status.ready
     """
     from pytest_k8sha.core.errors import NotEvaluated
-    from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment
+    from pytest_k8sha.experiments.failover.scenarios.environment import DrillEnvironment
 
     if _k8sha.failover_plan is None:
         remedy = (

@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 if TYPE_CHECKING:
+    from pytest_k8sha.checks.availability.networking.ingress_controllers import Finder
+    from pytest_k8sha.checks.availability.stateful.storage import StorageHealthRule
     from pytest_k8sha.clusters.fleet import Fleet
     from pytest_k8sha.clusters.providers.base import Provider
-    from pytest_k8sha.disaster_recovery.databases.operators import DatabaseOperator
-    from pytest_k8sha.disaster_recovery.multicluster.engines import Make
-    from pytest_k8sha.faults.chaos.engines.registry import Engines
-    from pytest_k8sha.rules.tenancy.tenant import TenancyModel
-    from pytest_k8sha.suites.availability.networking.ingress_controllers import Finder
-    from pytest_k8sha.suites.availability.stateful.storage import StorageHealthRule
+    from pytest_k8sha.experiments.databases.operators import DatabaseOperator
+    from pytest_k8sha.experiments.faults.engines.registry import Engines
+    from pytest_k8sha.experiments.federation.engines import Make
+    from pytest_k8sha.models.tenants.tenant import TenancyModel
 
 
 @pytest.hookspec
@@ -25,37 +25,37 @@ def pytest_k8sha_providers(config: pytest.Config) -> Sequence[Provider]:  # type
 
 @pytest.hookspec
 def pytest_k8sha_tenancy_models(config: pytest.Config) -> Sequence[TenancyModel]:  # type: ignore[empty-body]
-    """Return additional tenancy models (see `pytest_k8sha.rules.tenancy.models.base.TenancyModel`)."""
+    """Return additional tenancy models (see `pytest_k8sha.models.tenants.tenancy_models.base.TenancyModel`)."""
 
 
 @pytest.hookspec
 def pytest_k8sha_federation_engines(config: pytest.Config) -> Sequence[Make]:  # type: ignore[empty-body]
-    """Return additional classes like `pytest_k8sha.disaster_recovery.multicluster.engines.FederationEngine`. Each is
+    """Return additional classes like `pytest_k8sha.experiments.federation.engines.FederationEngine`. Each is
     called with the clusters of the fleet, by name."""
 
 
 @pytest.hookspec
 def pytest_k8sha_chaos_engines(config: pytest.Config) -> Engines:  # type: ignore[empty-body]
-    """Return additional fault engines (see `pytest_k8sha.faults.chaos.engine.ChaosEngine`), keyed by the API group of
+    """Return additional fault engines (see `experiments.faults.engine.ChaosEngine`), keyed by the API group of
     their objects, such as ``litmuschaos.io``. Each is a callable that takes the cluster."""
 
 
 @pytest.hookspec
 def pytest_k8sha_stateful_plugs(config: pytest.Config) -> Sequence[DatabaseOperator]:  # type: ignore[empty-body]
     """Return additional operators, which find databases (see
-    `pytest_k8sha.disaster_recovery.databases.operators.DatabaseOperator`)."""
+    `pytest_k8sha.experiments.databases.operators.DatabaseOperator`)."""
 
 
 @pytest.hookspec
 def pytest_k8sha_storage_systems(config: pytest.Config) -> Sequence[StorageHealthRule]:  # type: ignore[empty-body]
     """Return additional storage systems with their rules, each a
-    `pytest_k8sha.suites.availability.stateful.storage.StorageHealthRule`."""
+    `pytest_k8sha.checks.availability.stateful.storage.StorageHealthRule`."""
 
 
 @pytest.hookspec
 def pytest_k8sha_ingress_finders(config: pytest.Config) -> Sequence[Finder]:  # type: ignore[empty-body]
     """Return additional functions that find the Service of an ingress controller. They run before the built-in ones.
-    See `pytest_k8sha.suites.availability.networking.ingress_controllers.Finder`."""
+    See `pytest_k8sha.checks.availability.networking.ingress_controllers.Finder`."""
 
 
 @pytest.hookspec

@@ -10,11 +10,11 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.core.catalogue.declaration import CheckSpec, spec_of
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.rules.catalogue import CheckSpec, spec_of
-from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.core.verdicts.judge import Judge
 
 ROOT = "_k8sha"
 """The fixture that every test of the plugin depends on."""

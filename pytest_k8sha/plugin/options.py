@@ -16,8 +16,8 @@ if TYPE_CHECKING:
     import pytest
 
     from pytest_k8sha.core.model import Impact
-    from pytest_k8sha.rules.tenancy.resource_usage.prices import Prices
-    from pytest_k8sha.rules.tenancy.resource_usage.usage import Thresholds
+    from pytest_k8sha.models.tenants.resource_usage.prices import Prices
+    from pytest_k8sha.models.tenants.resource_usage.usage import Thresholds
     from pytest_k8sha.whatif.selection import WhatIf
 
 MARKERS = (
@@ -334,7 +334,7 @@ class Options:
         """The thresholds of `--k8sha-quota`."""
         from fractions import Fraction
 
-        from pytest_k8sha.rules.tenancy.resource_usage.usage import Thresholds
+        from pytest_k8sha.models.tenants.resource_usage.usage import Thresholds
 
         # Through str(), 80.1 becomes exactly 801/10 instead of the nearest binary fraction.
         return Thresholds(*(Fraction(str(percent)) / 100 for percent in self.quota))
@@ -344,14 +344,14 @@ class Options:
         """The parsed price file. Raises `FileProblems`."""
         if not self.price_file:
             return None
-        from pytest_k8sha.rules.tenancy.resource_usage import prices
+        from pytest_k8sha.models.tenants.resource_usage import prices
 
         return prices.read(self.price_file)
 
     @classmethod
     def of(cls, config: pytest.Config) -> Options:
         """Reads the options; the command line overrides the ini file. Raises `pytest_k8sha.core.errors.UsageError`."""
-        from pytest_k8sha.suites.availability.control_plane.control_plane_thresholds import (
+        from pytest_k8sha.checks.availability.control_plane.control_plane_thresholds import (
             read as read_goals,
         )
         from pytest_k8sha.whatif.selection import registries

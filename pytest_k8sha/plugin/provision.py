@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from filelock import FileLock
 
+from pytest_k8sha.checks.undo_handlers import WAYS
 from pytest_k8sha.clusters.cleanup.recover import settle, sweep
 from pytest_k8sha.clusters.fleet import Fleet
 from pytest_k8sha.clusters.kube import manifests
@@ -34,13 +35,12 @@ from pytest_k8sha.plugin.output import logs
 from pytest_k8sha.plugin.readiness import Readiness
 from pytest_k8sha.plugin.recording import teams
 from pytest_k8sha.plugin.session import PROBE_IMAGE, Session
-from pytest_k8sha.suites.undo_handlers import WAYS
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.run import RunFolder
-    from pytest_k8sha.rules.tenancy.models.registry import Models
-    from pytest_k8sha.rules.tenancy.tenant import Tenant
+    from pytest_k8sha.models.tenants.tenancy_models.registry import Models
+    from pytest_k8sha.models.tenants.tenant import Tenant
 
 
 REACH = 20.0
@@ -249,7 +249,7 @@ def _set_up_cluster(session: Session, opened: Fleet, name: str) -> Readiness:
             ready.tenants.append(tenant.model_dump(mode="json"))
 
         if ready.tenants:
-            from pytest_k8sha.rules.tenancy.discovery import unmapped
+            from pytest_k8sha.models.tenants.discovery import unmapped
 
             ready.notes = unmapped.notes(cluster, order.tenants)
             for note in ready.notes:
@@ -291,8 +291,8 @@ def _install_chaos_mesh(session: Session, cluster: Cluster) -> None:
 
 def _apply(cluster: Cluster, paths: Iterable[Path]) -> None:
     """Applies the fleet file's manifests. If they use the probe image, it is made available on every node."""
-    from pytest_k8sha.rules.tenancy.escape_pods import ensure_image
-    from pytest_k8sha.rules.tenancy.network.probing.probe_pods import image_of
+    from pytest_k8sha.experiments.connections.probing.probe_pods import image_of
+    from pytest_k8sha.experiments.tenant_pods import ensure_image
 
     image = image_of(cluster)
     objects = manifests.load(paths, {PROBE_IMAGE: image})
@@ -361,7 +361,7 @@ def _discover_tenants(session: Session, cluster: Cluster) -> dict[str, Any]:
     """Finds the tenants that already exist on a cluster. Returns them, or the problem, as data for the other
     processes.
     """
-    from pytest_k8sha.rules.tenancy.discovery import unmapped
+    from pytest_k8sha.models.tenants.discovery import unmapped
 
     try:
         platform = session.readiness(cluster.name).teams.get("platform")

@@ -27,7 +27,7 @@ class Readiness:
     tenants: list[dict[str, Any]] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     teams: dict[str, Any] = field(default_factory=dict)
-    """The fields of `pytest_k8sha.rules.tenancy.discovery.team_labels.Teams`."""
+    """The fields of `pytest_k8sha.models.tenants.discovery.team_labels.Teams`."""
 
     @staticmethod
     def file(name: str) -> str:

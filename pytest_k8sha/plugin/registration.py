@@ -21,10 +21,10 @@ from pytest_k8sha.plugin.output import junit
 from pytest_k8sha.plugin.output.message_masks import MessageMasks
 from pytest_k8sha.plugin.output.terminal import Terminal
 from pytest_k8sha.plugin.output.waits import Waits
-from pytest_k8sha.plugin.rehearsals.dry_run_checks import DryRunChecks
 from pytest_k8sha.plugin.searches.fault_search import FaultSearch
 from pytest_k8sha.plugin.searches.invariants import InvariantCheck
 from pytest_k8sha.plugin.verdicts import Verdicts
+from pytest_k8sha.whatif.plugin.dry_run_checks import DryRunChecks
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -47,7 +47,7 @@ def register(session: Session) -> None:
     manager.register(ChaosMarker(session), "k8sha-chaos-marker")
     _connect_clusters_to_tests(session)
     if session.options.whatif or session.config.option.k8sha_rehearse_patches:
-        from pytest_k8sha.plugin.rehearsals.copy_lifecycle import CopyLifecycle
+        from pytest_k8sha.whatif.plugin.copy_lifecycle import CopyLifecycle
 
         manager.register(CopyLifecycle(session), "k8sha-copies")
     if session.options.whatif and not session.options.whatif.change:

@@ -26,15 +26,15 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.core.safety.redact import Redactor
     from pytest_k8sha.core.safety.secret_values import OutputMask
-    from pytest_k8sha.disaster_recovery.backup.plan import Plan
-    from pytest_k8sha.disaster_recovery.multicluster.engines import Make
-    from pytest_k8sha.disaster_recovery.multicluster.federation import Plan as FederationPlan
-    from pytest_k8sha.faults.chaos.engines.registry import Engines
+    from pytest_k8sha.experiments.backups.plan import Plan
+    from pytest_k8sha.experiments.faults.engines.registry import Engines
+    from pytest_k8sha.experiments.federation.engines import Make
+    from pytest_k8sha.experiments.federation.plan import Plan as FederationPlan
+    from pytest_k8sha.models.tenants.guests.model import Guest
+    from pytest_k8sha.models.tenants.tenancy_models.registry import Models
+    from pytest_k8sha.models.tenants.tenant import Tenant
     from pytest_k8sha.plugin.output.progress import Progress
     from pytest_k8sha.plugin.readiness import Readiness
-    from pytest_k8sha.rules.tenancy.guests.model import Guest
-    from pytest_k8sha.rules.tenancy.models.registry import Models
-    from pytest_k8sha.rules.tenancy.tenant import Tenant
     from pytest_k8sha.whatif.copies import Copies
 
 KEY = pytest.StashKey["Session"]()
@@ -119,7 +119,7 @@ class Session:
     @cached_property
     def models(self) -> Models:
         """The tenancy models, with those that plugins add."""
-        from pytest_k8sha.rules.tenancy.models.registry import Models
+        from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 
         hook_results = self.config.hook.pytest_k8sha_tenancy_models(config=self.config)
         return Models([model for hook_result in hook_results for model in hook_result])
@@ -127,7 +127,7 @@ class Session:
     @cached_property
     def engines(self) -> dict[str, Make]:
         """The federation engines by name."""
-        from pytest_k8sha.disaster_recovery.multicluster.engines import known
+        from pytest_k8sha.experiments.federation.engines import known
 
         hook_results = self.config.hook.pytest_k8sha_federation_engines(config=self.config)
         return known(make for hook_result in hook_results for make in hook_result)
@@ -135,7 +135,7 @@ class Session:
     @cached_property
     def federation(self) -> FederationPlan:
         """The federation plan, or an empty plan if no file is given. Raises `FileProblems`."""
-        from pytest_k8sha.disaster_recovery.multicluster import federation
+        from pytest_k8sha.experiments.federation import plan as federation
 
         path = self.options.federation
         if path:
@@ -234,13 +234,13 @@ class Session:
                 self.federation  # noqa: B018 - reads the file
 
         if self.options.monitoring:
-            from pytest_k8sha.disaster_recovery.monitoring import plan as monitoring_plan
+            from pytest_k8sha.experiments.monitoring import plan as monitoring_plan
 
             with _collected(problems):
                 monitoring_plan.load(self.options.monitoring, self.spec.clusters)
 
         if self.failover_plan:
-            from pytest_k8sha.disaster_recovery.failover.plan import load
+            from pytest_k8sha.experiments.failover.plan import load
 
             # A single cluster cannot fail over; the plan may be meant for other runs.
             clusters = self.spec.clusters if len(self.spec.clusters) > 1 else None
@@ -302,7 +302,7 @@ class Session:
 
     @cached_property
     def copies(self) -> Copies:
-        """The copies on which losses and patches are rehearsed. `pytest_k8sha.plugin.rehearsals.copy_lifecycle` closes
+        """The copies on which losses and patches are rehearsed. `pytest_k8sha.whatif.plugin.copy_lifecycle` closes
         them."""
         from pytest_k8sha.whatif.copies import Copies
 
@@ -373,7 +373,7 @@ class Session:
 
     def restore_plan(self, cluster: Cluster) -> Plan:
         """Returns a cluster's restore plan: from the fleet file, else from the option, else an empty plan."""
-        from pytest_k8sha.disaster_recovery.backup.plan import Plan, load
+        from pytest_k8sha.experiments.backups.plan import Plan, load
 
         path = self.fleet.entries[cluster.name].restore or self.options.restore
         return load(Path(path)) if path else Plan()
@@ -386,7 +386,7 @@ class Session:
     @cached_property
     def primaries(self) -> dict[str, str]:
         """The primary of each cluster that is declared as a standby."""
-        from pytest_k8sha.disaster_recovery.failover import declared_standbys
+        from pytest_k8sha.experiments.failover import declared_standbys
 
         options = self.config.option.k8sha_standby
         plan = self.whole_fleet.failover or self.failover_plan
@@ -407,7 +407,7 @@ class Session:
 
     def guests(self, cluster: Cluster) -> list[Guest]:
         """Returns the declared tenants that have their own API server. Sends no request."""
-        from pytest_k8sha.rules.tenancy.guests.model import Guest
+        from pytest_k8sha.models.tenants.guests.model import Guest
 
         declared = self.tenants(cluster) if self.readiness(cluster.name).tenants else []
         return [tenant for tenant in declared if isinstance(tenant, Guest)]
@@ -418,7 +418,7 @@ class Session:
 
     def unpromised(self, name: str, requirements: Iterable[str]) -> list[str]:
         """Describes each requirement that the model of one of the cluster's tenants does not promise."""
-        from pytest_k8sha.rules.tenancy.promises import PROMISES
+        from pytest_k8sha.models.tenants.promises import PROMISES
 
         orders = self._tenant_orders(name)
         lines = []
@@ -504,8 +504,8 @@ def _collected(problems: list[FileProblem]) -> Iterator[None]:
 
 
 def _validate_restore_plan(path: Path) -> None:
-    from pytest_k8sha.disaster_recovery.backup import plan
-    from pytest_k8sha.disaster_recovery.continuity import bia
+    from pytest_k8sha.experiments.backups import plan
+    from pytest_k8sha.models.impact_analysis import bia
 
     impact_analysis = plan.load(path).bia
     if impact_analysis:

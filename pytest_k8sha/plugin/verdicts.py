@@ -15,6 +15,13 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.catalogue.check_index import function_of
+from pytest_k8sha.core.catalogue.system_checks import (
+    INDEX_FILE,
+    SYSTEM_ABSENT,
+    api_groups,
+    lacks_system,
+)
 from pytest_k8sha.core.errors import (
     ConnectionDisabled,
     EnvironmentFailure,
@@ -43,10 +50,8 @@ from pytest_k8sha.plugin.output.failure_text import Body
 from pytest_k8sha.plugin.output.junit import INTERRUPTED
 from pytest_k8sha.plugin.output.masking import mask_report, mask_result
 from pytest_k8sha.plugin.recording import purposes, stored_findings, teams, unread_resources
-from pytest_k8sha.plugin.rehearsals import dry_run_checks
 from pytest_k8sha.plugin.unusable_clusters import ATTRIBUTE, Unusable, require_usable
-from pytest_k8sha.rules.check_index import function_of
-from pytest_k8sha.rules.system_checks import INDEX_FILE, SYSTEM_ABSENT, api_groups, lacks_system
+from pytest_k8sha.whatif.plugin import dry_run_checks
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

@@ -84,7 +84,7 @@ def read(config: pytest.Config) -> WhatIf | None:
     )
     selection.validate()
     if selection.dependencies:
-        from pytest_k8sha.reports.dependencies import searched
+        from pytest_k8sha.results.dependencies import searched
 
         searched.read(selection.dependencies)  # raises before a cluster is created
 

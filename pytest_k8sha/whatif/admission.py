@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.checks.availability.restarts.placement import DEFAULT_SCHEDULERS
 from pytest_k8sha.clusters.providers.twin import policies
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes import pod_quotas
@@ -18,10 +19,8 @@ from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.kubernetes.storage import claim_of
-from pytest_k8sha.rules.workloads import root_causes
-from pytest_k8sha.rules.workloads.admission import admission_requests, match_conditions
-from pytest_k8sha.rules.workloads.pod_specs import pod_references
-from pytest_k8sha.rules.workloads.restarts.placement import DEFAULT_SCHEDULERS
+from pytest_k8sha.models.admission import admission_requests, match_conditions
+from pytest_k8sha.models.workloads import pod_references, root_causes
 from pytest_k8sha.whatif.next_pods import NextPods
 from pytest_k8sha.whatif.outcomes import Cause
 from pytest_k8sha.whatif.unread_resources import VOLUMES

@@ -18,8 +18,8 @@ from pytest_k8sha.core.kubernetes import pod_resources, quantity
 from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
-from pytest_k8sha.rules.workloads.cluster_nodes.new_nodes import NewNodes
-from pytest_k8sha.rules.workloads.scheduler.spread_terms import required_affinity
+from pytest_k8sha.models.nodes.new_nodes import NewNodes
+from pytest_k8sha.models.scheduler.spread_terms import required_affinity
 from pytest_k8sha.whatif import unschedulable
 from pytest_k8sha.whatif.outcomes import CAPACITY, Cause, ScenarioOutcome, Shortage
 from pytest_k8sha.whatif.replicas import Replica, accepts

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.text import listed
-from pytest_k8sha.rules.workloads.cluster_nodes import node_roles
+from pytest_k8sha.models.nodes import node_roles
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object

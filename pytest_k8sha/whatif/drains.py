@@ -10,6 +10,7 @@ from functools import partial
 from itertools import chain, product
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.availability.workloads.disruptions import budgets
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.grouping import grouped
@@ -19,10 +20,9 @@ from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import NodeAutoscalers
-from pytest_k8sha.rules.workloads.disruptions import budgets
-from pytest_k8sha.rules.workloads.disruptions.budget_arithmetic import bound_field
-from pytest_k8sha.rules.workloads.objects import subject
+from pytest_k8sha.models.nodes.node_autoscalers import NodeAutoscalers
+from pytest_k8sha.models.workloads.budget_arithmetic import bound_field
+from pytest_k8sha.models.workloads.objects import subject
 from pytest_k8sha.whatif.outcomes import Blocker, Cause, Scenario, ScenarioOutcome
 from pytest_k8sha.whatif.pod_watch import TIMEOUT
 

@@ -23,7 +23,7 @@ from pytest_k8sha.whatif.outcomes import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.core.verdicts.judge import Judge
 
 _CONTROL_PLANE = Subject(ObjectRef.for_name("control plane"))
 _NODE_CAPACITY = Subject(ObjectRef.for_name("node capacity"))

@@ -19,8 +19,8 @@ from pytest_k8sha.core.kubernetes.rollouts import is_below_partition, ordinal_of
 from pytest_k8sha.core.kubernetes.selectors import label_keys, selects
 from pytest_k8sha.core.kubernetes.storage import claim_template_names
 from pytest_k8sha.core.text import listed
-from pytest_k8sha.rules.workloads.admission import admission_requests
-from pytest_k8sha.rules.workloads.custom_kinds import controller_labels
+from pytest_k8sha.models.admission import admission_requests
+from pytest_k8sha.models.workloads.custom_kinds import controller_labels
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object

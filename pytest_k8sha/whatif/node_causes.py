@@ -7,9 +7,9 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.availability.workloads.pod_placement import shared_nodes
 from pytest_k8sha.core.finding import Finding, RootCause
-from pytest_k8sha.rules.workloads.pod_placement import shared_nodes
-from pytest_k8sha.rules.workloads.scheduler.topology import Topology
+from pytest_k8sha.models.scheduler.topology import Topology
 from pytest_k8sha.whatif import verdicts
 from pytest_k8sha.whatif.outcomes import CAPACITY, ScenarioOutcome, Shortage
 

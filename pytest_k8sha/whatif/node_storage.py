@@ -6,9 +6,9 @@ from collections import defaultdict
 from collections.abc import Collection
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.tenancy.takeover.volume_storage import StorageResolver
 from pytest_k8sha.core.kubernetes.objects import value_at
-from pytest_k8sha.rules.tenancy.volume_storage import StorageResolver
-from pytest_k8sha.rules.workloads.state import keeps_data_on_host
+from pytest_k8sha.models.workloads.state import keeps_data_on_host
 from pytest_k8sha.whatif.outcomes import LOST_STORAGE, Cause
 
 if TYPE_CHECKING:

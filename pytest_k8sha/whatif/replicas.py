@@ -25,12 +25,12 @@ from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.kubernetes.storage import claim_names
 from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.workloads import operators, owners, unmanaged_pods
-from pytest_k8sha.rules.workloads.cluster_nodes import node_bound_pods
-from pytest_k8sha.rules.workloads.model import Inventory, Workload
-from pytest_k8sha.rules.workloads.scheduler import volumes
-from pytest_k8sha.rules.workloads.scheduler.spread_terms import required_affinity
-from pytest_k8sha.rules.workloads.workload import KINDS
+from pytest_k8sha.models.nodes import node_bound_pods
+from pytest_k8sha.models.scheduler import volumes
+from pytest_k8sha.models.scheduler.spread_terms import required_affinity
+from pytest_k8sha.models.workloads import operators, owners, unmanaged_pods
+from pytest_k8sha.models.workloads.model import Inventory, Workload
+from pytest_k8sha.models.workloads.workload import KINDS
 from pytest_k8sha.whatif.control_plane import ControlPlane
 
 if TYPE_CHECKING:

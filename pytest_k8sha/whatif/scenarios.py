@@ -6,12 +6,12 @@ import re
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Literal
 
+from pytest_k8sha.checks.availability.node_pools.generations import POOL_LABELS
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.kubernetes.well_known_labels import BETA_ZONE, REGION, ZONE
 from pytest_k8sha.core.model import LABEL_KEY
-from pytest_k8sha.rules.workloads.node_pools.generations import POOL_LABELS
 from pytest_k8sha.whatif.outcomes import Scenario
 
 if TYPE_CHECKING:

@@ -19,8 +19,8 @@ from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, namespace_o
 from pytest_k8sha.core.kubernetes.owners import is_mirror_pod
 from pytest_k8sha.core.kubernetes.ports import target_container, target_of, target_port_number
 from pytest_k8sha.core.kubernetes.selectors import text
-from pytest_k8sha.rules.workloads import unmanaged_pods
-from pytest_k8sha.rules.workloads.state import is_metrics_port
+from pytest_k8sha.models.workloads import unmanaged_pods
+from pytest_k8sha.models.workloads.state import is_metrics_port
 from pytest_k8sha.whatif import service_addresses
 from pytest_k8sha.whatif.next_pods import NextPods
 from pytest_k8sha.whatif.outcomes import NOT_SELECTED, Cause, ServiceEffect, WorkloadEffect

@@ -12,12 +12,12 @@ from pytest_k8sha.core.kubernetes.objects import namespace_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
 from pytest_k8sha.core.model import ObjectRef, Purpose
-from pytest_k8sha.rules.workloads.purposes import purpose_of
+from pytest_k8sha.models.workloads.purposes import purpose_of
 from pytest_k8sha.whatif.replicas import Replica
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.rules.workloads.model import Inventory, Workload
+    from pytest_k8sha.models.workloads.model import Inventory, Workload
     from pytest_k8sha.whatif.replicas import Source
 
 _NOT_READY = (

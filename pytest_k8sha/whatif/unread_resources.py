@@ -14,13 +14,13 @@ from pytest_k8sha.clusters.providers.twin.snapshot import remedy_for
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.workloads.pod_specs.pod_references import RECREATED, references
+from pytest_k8sha.models.workloads.pod_references import RECREATED, references
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.whatif.replicas import Source
 
 WORKLOADS = ("deployments.apps", "replicasets.apps", "statefulsets.apps", "daemonsets.apps")

@@ -10,17 +10,17 @@ import pytest
 
 if TYPE_CHECKING:
     from pytest_k8sha import Cluster, Judge
-    from pytest_k8sha.disaster_recovery.backup.plan import Plan
-    from pytest_k8sha.disaster_recovery.databases.operators import Database
-    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.checks.availability.broken_workloads import BrokenWorkloads
+    from pytest_k8sha.checks.availability.disruptions.power_loss import PowerLosses
+    from pytest_k8sha.checks.availability.networking.ingress_controllers import Finder
+    from pytest_k8sha.checks.availability.stateful.storage import StorageHealthRule
+    from pytest_k8sha.experiments.backups.plan import Plan
+    from pytest_k8sha.experiments.databases.operators import Database
+    from pytest_k8sha.experiments.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.models.usage.history import UsageHistory
+    from pytest_k8sha.models.workloads.model import Inventory
     from pytest_k8sha.plugin.recording.usage_history import EarlierUsage
     from pytest_k8sha.plugin.session import Session
-    from pytest_k8sha.rules.usage.history import UsageHistory
-    from pytest_k8sha.rules.workloads.model import Inventory
-    from pytest_k8sha.suites.availability.broken_workloads import BrokenWorkloads
-    from pytest_k8sha.suites.availability.disruptions.power_loss import PowerLosses
-    from pytest_k8sha.suites.availability.networking.ingress_controllers import Finder
-    from pytest_k8sha.suites.availability.stateful.storage import StorageHealthRule
     from pytest_k8sha.whatif.selection import WhatIf
 
 
@@ -35,7 +35,7 @@ def _inventory_reader(
     _were_ready: dict[str, set[str]],
 ) -> Callable[[Cluster, list[str]], Inventory]:
     """Reads the workloads of some namespaces. Waits for new ones, and for those that an earlier check disrupted."""
-    from pytest_k8sha.rules.workloads.inventory import current
+    from pytest_k8sha.models.workloads.inventory import current
 
     return partial(current, waited={}, were_ready=_were_ready)
 
@@ -83,7 +83,7 @@ def _readable_inventory(
     _observing_judge: Judge | None,
 ) -> Inventory:
     from pytest_k8sha.core.errors import ApiError
-    from pytest_k8sha.rules.workloads import partial_inventory
+    from pytest_k8sha.models.workloads import partial_inventory
 
     if _observing_judge is None or not partial_inventory.refusals(cluster):
         return _inventory_reader(cluster, namespaces)
@@ -115,7 +115,7 @@ def inventory(_readable_inventory: Inventory) -> Inventory:
             objects.ingresses,
         )
     ):
-        from pytest_k8sha.suites.availability.disruptions.draining import (
+        from pytest_k8sha.checks.availability.disruptions.draining import (
             NAME_NAMESPACES,
             NO_WORKLOAD,
         )
@@ -145,7 +145,7 @@ def usage_history(
 @pytest.fixture(scope="session")
 def goals(request: pytest.FixtureRequest) -> Mapping[str, float]:
     """The time limits of the control plane in seconds, by name: the defaults, overridden by ``--k8sha-goal``."""
-    from pytest_k8sha.suites.availability.control_plane.control_plane_thresholds import read
+    from pytest_k8sha.checks.availability.control_plane.control_plane_thresholds import read
 
     config = request.config
     return read(config.getoption("k8sha_goal") or config.getini("k8sha_goals"))
@@ -154,7 +154,7 @@ def goals(request: pytest.FixtureRequest) -> Mapping[str, float]:
 @pytest.fixture(scope="session")
 def broken_workloads(_were_ready: dict[str, set[str]]) -> BrokenWorkloads:
     """The workloads that are broken without a fault."""
-    from pytest_k8sha.suites.availability.broken_workloads import BrokenWorkloads
+    from pytest_k8sha.checks.availability.broken_workloads import BrokenWorkloads
 
     return BrokenWorkloads(_were_ready)
 
@@ -187,8 +187,8 @@ def current_inventory(
 @pytest.fixture(scope="session")
 def power_losses(request: pytest.FixtureRequest, goals: Mapping[str, float]) -> PowerLosses:
     """Lets the selected checks that stop the same nodes share one loss."""
+    from pytest_k8sha.checks.availability.disruptions.power_loss import PowerLosses
     from pytest_k8sha.plugin.item_state import case_of
-    from pytest_k8sha.suites.availability.disruptions.power_loss import PowerLosses
 
     cases = filter(None, map(case_of, request.session.items))
     return PowerLosses(
@@ -199,7 +199,7 @@ def power_losses(request: pytest.FixtureRequest, goals: Mapping[str, float]) -> 
 @pytest.fixture(scope="session")
 def thresholds(request: pytest.FixtureRequest) -> Mapping[str, TrialThreshold]:
     """The threshold of each experiment, by name: the defaults, overridden by ``--k8sha-objective``."""
-    from pytest_k8sha.faults.probes.traffic_thresholds import read
+    from pytest_k8sha.experiments.probes.traffic_thresholds import read
 
     config = request.config
     return read(config.getoption("k8sha_objective") or config.getini("k8sha_objectives"))
@@ -210,7 +210,7 @@ def databases(
     cluster: Cluster, namespaces: list[str], restore_plan: Plan, request: pytest.FixtureRequest
 ) -> list[Database]:
     """The databases that the plan names or discovery finds. Without one, the check is not evaluated."""
-    from pytest_k8sha.suites.availability.stateful.database_replication import found
+    from pytest_k8sha.checks.availability.stateful.database_replication import found
 
     answers = request.config.hook.pytest_k8sha_stateful_plugs(config=request.config)
     return found(

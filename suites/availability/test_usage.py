@@ -1,7 +1,7 @@
 """What is close to its limit."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.availability.usage import checks as usage
+from pytest_k8sha.checks.availability.usage import checks as usage
+from pytest_k8sha.core.catalogue.declaration import include
 
 test_containers_are_below_their_limits = include(usage.check_containers)
 test_no_node_or_volume_is_nearly_full = include(usage.check_nodes_and_volumes)

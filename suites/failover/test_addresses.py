@@ -1,7 +1,7 @@
 """Address ranges, load balancer addresses and DNS records. Read-only."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.failover import addresses
+from pytest_k8sha.checks.failover import addresses
+from pytest_k8sha.core.catalogue.declaration import include
 from pytest_k8sha.systems.external_dns import checks as external_dns
 from pytest_k8sha.systems.metallb import checks as metallb
 

@@ -6,13 +6,13 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.failover import endpoints, service_dns
+from pytest_k8sha.checks.failover import endpoints, service_dns
+from pytest_k8sha.core.catalogue.declaration import include
 from pytest_k8sha.systems.mcs_api import checks as mcs_api
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
-    from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
+    from pytest_k8sha.experiments.federation.plan import Plan
+    from pytest_k8sha.models.fleet.overview import Overview
 
 
 @pytest.fixture(scope="module")

@@ -9,14 +9,14 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.failover import service_failover, switchover
+from pytest_k8sha.checks.failover import service_failover, switchover
+from pytest_k8sha.core.catalogue.declaration import include
 from pytest_k8sha.systems.alertmanager import checks as alertmanager
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.failover.plan import Alerts
-    from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment
-    from pytest_k8sha.disaster_recovery.failover.scenarios.scenarios import Trial
+    from pytest_k8sha.experiments.failover.plan import Alerts
+    from pytest_k8sha.experiments.failover.scenarios.environment import DrillEnvironment
+    from pytest_k8sha.experiments.failover.scenarios.scenarios import Trial
 
 
 @pytest.fixture(scope="session")
@@ -30,35 +30,35 @@ _needs_ledger = pytest.mark.usefixtures("_takes_writes")
 
 @pytest.fixture(scope="session")
 def cluster_lost(failover: DrillEnvironment) -> Trial:
-    from pytest_k8sha.disaster_recovery.failover.scenarios import cluster_faults, scenarios
+    from pytest_k8sha.experiments.failover.scenarios import cluster_faults, scenarios
 
     return scenarios.lose(failover, cluster_faults.CLUSTER)
 
 
 @pytest.fixture(scope="session")
 def servers_lost(failover: DrillEnvironment) -> Trial:
-    from pytest_k8sha.disaster_recovery.failover.scenarios import cluster_faults, scenarios
+    from pytest_k8sha.experiments.failover.scenarios import cluster_faults, scenarios
 
     return scenarios.lose(failover, cluster_faults.SERVERS)
 
 
 @pytest.fixture(scope="session")
 def workload_lost(failover: DrillEnvironment) -> Trial:
-    from pytest_k8sha.disaster_recovery.failover.scenarios import cluster_faults, scenarios
+    from pytest_k8sha.experiments.failover.scenarios import cluster_faults, scenarios
 
     return scenarios.lose(failover, cluster_faults.WORKLOAD)
 
 
 @pytest.fixture(scope="session")
 def path_lost(failover: DrillEnvironment) -> Trial:
-    from pytest_k8sha.disaster_recovery.failover.scenarios import cluster_faults, scenarios
+    from pytest_k8sha.experiments.failover.scenarios import cluster_faults, scenarios
 
     return scenarios.lose(failover, cluster_faults.PATH)
 
 
 @pytest.fixture(scope="session")
 def answers_lost(failover: DrillEnvironment) -> Trial:
-    from pytest_k8sha.disaster_recovery.failover.scenarios import cluster_faults, scenarios
+    from pytest_k8sha.experiments.failover.scenarios import cluster_faults, scenarios
 
     return scenarios.lose(failover, cluster_faults.ANSWERS)
 
@@ -91,7 +91,7 @@ test_an_alert_arrives_in_time = include(alertmanager.check_notifications)
 
 @pytest.fixture(scope="session")
 def switched(failover: DrillEnvironment) -> Trial:
-    from pytest_k8sha.disaster_recovery.failover.scenarios import scenarios
+    from pytest_k8sha.experiments.failover.scenarios import scenarios
 
     return scenarios.planned_switch(failover, "switch")
 

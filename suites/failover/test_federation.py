@@ -6,11 +6,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.failover import federation_trials
+from pytest_k8sha.checks.failover import federation_trials
+from pytest_k8sha.core.catalogue.declaration import include
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.multicluster.engines import FederationEngine
+    from pytest_k8sha.experiments.federation.engines import FederationEngine
 
 
 @pytest.fixture(scope="module")

@@ -1,7 +1,7 @@
 """Health of and differences between all clusters of the fleet. Read-only."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.failover import fleet, fleet_versions
+from pytest_k8sha.checks.failover import fleet, fleet_versions
+from pytest_k8sha.core.catalogue.declaration import include
 
 test_every_cluster_is_reachable = include(fleet.check_reachable)
 test_every_api_server_responds_in_time = include(fleet.check_latency)

@@ -1,6 +1,6 @@
 """The gateways between clusters, and the entries that route through them: Consul and Submariner. Read-only."""
 
-from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.core.catalogue.declaration import include
 from pytest_k8sha.systems.consul import checks as consul
 from pytest_k8sha.systems.submariner import checks as submariner
 

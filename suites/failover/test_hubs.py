@@ -1,6 +1,6 @@
 """The settings and the status of federation engines, on the cluster that is their hub. Read-only."""
 
-from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.core.catalogue.declaration import include
 from pytest_k8sha.systems.argo_cd import checks as argo_cd
 from pytest_k8sha.systems.flux import checks as flux
 from pytest_k8sha.systems.karmada import checks as karmada

@@ -1,7 +1,7 @@
 """A service mesh moves traffic between its clusters."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.failover import mesh_failover
+from pytest_k8sha.checks.failover import mesh_failover
+from pytest_k8sha.core.catalogue.declaration import include
 from pytest_k8sha.systems.istio import failover_checks as istio_failover_checks
 
 test_istio_can_fail_over = include(istio_failover_checks.check_localities)

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.failover import monitoring as checks
+from pytest_k8sha.checks.failover import monitoring as checks
+from pytest_k8sha.core.catalogue.declaration import include
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.fleet import Fleet
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 @pytest.fixture
 def monitoring(k8sha_options: Options, fleet: Fleet) -> checks.Monitoring:
     from pytest_k8sha.core.errors import NotEvaluated
-    from pytest_k8sha.disaster_recovery.monitoring import plan
+    from pytest_k8sha.experiments.monitoring import plan
 
     if (path := k8sha_options.monitoring) is None:
         remedy = "--k8sha-monitoring FILE; see `k8sha schema monitoring`"

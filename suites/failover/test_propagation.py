@@ -7,14 +7,14 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.failover import propagation
+from pytest_k8sha.checks.failover import propagation
+from pytest_k8sha.core.catalogue.declaration import include
 
 if TYPE_CHECKING:
     from pytest_k8sha import Fleet
-    from pytest_k8sha.disaster_recovery.multicluster.engines import FederationEngine
-    from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
-    from pytest_k8sha.disaster_recovery.multicluster.propagation import PropagationResult
+    from pytest_k8sha.experiments.federation.engines import FederationEngine
+    from pytest_k8sha.experiments.federation.plan import Plan
+    from pytest_k8sha.experiments.federation.propagation import PropagationResult
 
 
 @pytest.fixture(scope="module")
@@ -22,7 +22,7 @@ def propagation_trial(
     fleet: Fleet, federation_engine: FederationEngine, federation_plan: Plan
 ) -> Iterator[PropagationResult]:
     """One trial for all checks of this file."""
-    from pytest_k8sha.disaster_recovery.multicluster import propagation
+    from pytest_k8sha.experiments.federation import propagation
 
     with propagation.trial(federation_engine, fleet, federation_plan.propagation) as seen:
         yield seen

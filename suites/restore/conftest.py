@@ -13,8 +13,8 @@ LOCK_TTL = 900.0
 
 if TYPE_CHECKING:
     from pytest_k8sha import Cluster, Fleet
-    from pytest_k8sha.disaster_recovery.backup.plan import EtcdPlan, Plan
-    from pytest_k8sha.suites.restore.manifests import BackupInspection
+    from pytest_k8sha.checks.restore.manifests import BackupInspection
+    from pytest_k8sha.experiments.backups.plan import EtcdPlan, Plan
     from pytest_k8sha.systems.etcd.restore_result import Drill, ExaminedSnapshot
     from pytest_k8sha.systems.s3.checks import StoredBackups
     from pytest_k8sha.systems.velero.archive import Stored
@@ -61,7 +61,7 @@ def run_drill(cluster: Cluster, plan: EtcdPlan, namespace: str, folder: Path) ->
     from contextlib import ExitStack, suppress
 
     from pytest_k8sha.core.errors import K8shaError
-    from pytest_k8sha.faults.chaos.lock import ClusterLock
+    from pytest_k8sha.experiments.faults.lock import ClusterLock
     from pytest_k8sha.systems.etcd import restore
 
     lock = ExitStack()
@@ -99,8 +99,8 @@ def etcd_drill(cluster: Cluster, restore_plan: Plan, private_folder: Path) -> It
 @pytest.fixture(scope="session")
 def manifest_backup(cluster: Cluster, restore_plan: Plan, private_folder: Path) -> BackupInspection:
     """The manifest backup that the plan names, or a new one, and the cluster's current objects."""
+    from pytest_k8sha.checks.restore import manifests
     from pytest_k8sha.core.errors import NotEvaluated
-    from pytest_k8sha.suites.restore import manifests
 
     if cluster.is_read_only and "manifests" not in restore_plan.model_fields_set:
         # Creating one would copy every Secret of a live cluster to this machine.

@@ -1,6 +1,6 @@
 """etcd: a snapshot is intact and recent, and a cluster that is restored from it equals the original."""
 
-from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.core.catalogue.declaration import include
 from pytest_k8sha.systems.etcd import restore_checks, snapshot_schedules
 
 test_snapshots_are_scheduled = include(snapshot_schedules.check_schedule)

@@ -1,7 +1,7 @@
 """Manifest backups: they are readable and complete, and restore an empty cluster to the same state."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.restore import manifests
+from pytest_k8sha.checks.restore import manifests
+from pytest_k8sha.core.catalogue.declaration import include
 
 test_a_backup_is_readable = include(manifests.check_readable)
 test_every_object_is_accepted = include(manifests.check_accepted)

@@ -1,6 +1,6 @@
 """Object stores: age, size, history and protection of the backups. Read-only."""
 
-from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.core.catalogue.declaration import include
 from pytest_k8sha.systems.s3 import checks as s3
 
 test_the_newest_backup_is_recent = include(s3.check_backup_age)

@@ -1,6 +1,6 @@
 """Velero: the content of its backups, their schedules and hooks, and what a restore brings back."""
 
-from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.core.catalogue.declaration import include
 from pytest_k8sha.systems.velero import (
     backup_checks,
     hooks,

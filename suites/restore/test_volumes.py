@@ -1,7 +1,8 @@
 """Volumes: their backups and snapshots, and the files of a restored claim."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.restore import coverage, volumes
+from pytest_k8sha.checks.restore import volumes
+from pytest_k8sha.checks.restore.coverage import checks as coverage
+from pytest_k8sha.core.catalogue.declaration import include
 from pytest_k8sha.systems.csi_snapshots import snapshots as csi_snapshots_snapshots
 from pytest_k8sha.systems.csi_snapshots import trial_restore as csi_snapshots_trial_restore
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.tenancy import policy_mistakes
+from pytest_k8sha.checks.tenancy import policy_mistakes
+from pytest_k8sha.core.catalogue.declaration import include
 
 
 @pytest.fixture

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.rules.mutants import Mutant
 
 
 def renamed(

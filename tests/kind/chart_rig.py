@@ -8,7 +8,7 @@ from typing import Any
 
 import yaml
 
-from pytest_k8sha.rules import mutants
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.systems.helm import SYSTEM
 from tests.integration.helpers.commands import Home
 from tests.integration.helpers.release_charts import results

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.systems.kind.engine import Engine
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from tests.boundary.pods import watched
 from tests.kind import kind_clusters, plugin_rig, stateful_rig
 from tests.kind.add_ons import calico_rig, cilium_rig

@@ -12,9 +12,9 @@ import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.providers.kind.engine import CONTROL_PLANE, Engine
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.systems.kind.engine import CONTROL_PLANE, Engine
 from tests.kind.kind_clusters import ROOT
 
 ABSENT = 75

@@ -13,20 +13,20 @@ from typing import Any
 
 import yaml
 
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.rules.tenancy import pod_variants
-from pytest_k8sha.rules.tenancy.network.probing.probe_pods import usable_nodes
-from pytest_k8sha.rules.tenancy.template import establish
-from pytest_k8sha.rules.tenancy.tenant import Tenant
-from pytest_k8sha.systems.kind.engine import Engine
+from pytest_k8sha.experiments.connections.probing.probe_pods import usable_nodes
+from pytest_k8sha.models.tenants import pod_variants
+from pytest_k8sha.models.tenants.template import establish
+from pytest_k8sha.models.tenants.tenant import Tenant
 from tests.beside import meanwhile
 
 GOOD = bundled("fixtures", "tenants", "good")

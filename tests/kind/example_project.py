@@ -12,9 +12,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety import hash_chain
-from pytest_k8sha.systems.kind.engine import Engine
 from tests.kind.kind_clusters import ROOT, Images
 
 BASE = "localhost/k8sha/busybox:1"

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from pytest_k8sha.systems.kind.engine import Engine
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from tests.kind.example_project import Team, build_python_example
 from tests.kind.kind_clusters import Images
 

@@ -12,9 +12,14 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+from pytest_k8sha.checks.undo_handlers import WAYS
 from pytest_k8sha.clusters.cleanup.recover import Recovered, recover
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.fleet import Fleet
+from pytest_k8sha.clusters.providers.kind import command
+from pytest_k8sha.clusters.providers.kind.engine import CLUSTER_LABEL, Engine
+from pytest_k8sha.clusters.providers.kind.options import PROBE_IMAGE
+from pytest_k8sha.clusters.providers.kind.provider import MARK_FILE
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.provisioner import ClusterProvisioner
 from pytest_k8sha.clusters.run import RunFolder
@@ -24,11 +29,6 @@ from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.suites.undo_handlers import WAYS
-from pytest_k8sha.systems.kind import command
-from pytest_k8sha.systems.kind.engine import CLUSTER_LABEL, Engine
-from pytest_k8sha.systems.kind.options import PROBE_IMAGE
-from pytest_k8sha.systems.kind.provider import MARK_FILE
 
 ROOT = Path(__file__).parents[2]
 

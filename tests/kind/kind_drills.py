@@ -7,7 +7,7 @@ from pathlib import Path
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.runtime import processes
-from pytest_k8sha.disaster_recovery.continuity import drill_record
+from pytest_k8sha.drills.continuity import drill_record
 from tests.integration.helpers.commands import Home
 from tests.kind.kind_clusters import Images
 

@@ -11,12 +11,12 @@ from pathlib import Path
 from typing import Any
 
 from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.kind.engine import Engine
+from pytest_k8sha.clusters.providers.kind.options import KindOptions
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.systems.kind.engine import Engine
-from pytest_k8sha.systems.kind.options import KindOptions
 from tests.kind.kind_clusters import Images
 
 

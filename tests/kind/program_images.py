@@ -7,7 +7,7 @@ import shutil
 from collections.abc import Mapping
 from pathlib import Path
 
-from pytest_k8sha.systems.kind.engine import Engine
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 
 
 def debian(engine: Engine) -> str:

@@ -12,21 +12,21 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.availability.disruptions.rollouts import STRATEGIC
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.providers.kind.engine import Engine
+from pytest_k8sha.clusters.providers.kind.options import KindOptions
 from pytest_k8sha.core.errors import RequestError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.rules.workloads.inventory import read
-from pytest_k8sha.rules.workloads.model import Inventory, Workload
-from pytest_k8sha.suites.availability.disruptions.rollouts import STRATEGIC
-from pytest_k8sha.systems.kind.engine import Engine
-from pytest_k8sha.systems.kind.options import KindOptions
+from pytest_k8sha.models.workloads.inventory import read
+from pytest_k8sha.models.workloads.model import Inventory, Workload
 from tests.beside import meanwhile
 from tests.kind import kind_clusters
 from tests.kind.kind_clusters import Images

@@ -14,18 +14,8 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.clusters.providers.local.certs import Authority
-from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.runtime import processes
-from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.probes import traffic_thresholds
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.rules.workloads.model import Inventory
-from pytest_k8sha.suites.availability.control_plane import admission
-from pytest_k8sha.suites.availability.disruptions import (
+from pytest_k8sha.checks.availability.control_plane import admission
+from pytest_k8sha.checks.availability.disruptions import (
     baseline,
     draining,
     node_loss,
@@ -34,13 +24,23 @@ from pytest_k8sha.suites.availability.disruptions import (
     scaling,
     zones,
 )
-from pytest_k8sha.suites.availability.networking import (
+from pytest_k8sha.checks.availability.networking import (
     cluster_dns,
     ingress_controllers,
     node_network_agents,
     sessions,
 )
-from pytest_k8sha.suites.availability.stateful import data_persistence, volume_provisioning
+from pytest_k8sha.checks.availability.stateful import data_persistence, volume_provisioning
+from pytest_k8sha.checks.mutants import Mutant
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.providers.local.certs import Authority
+from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.runtime import processes
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.experiments.probes import traffic_thresholds
+from pytest_k8sha.models.workloads.model import Inventory
 from tests.kind import name_servers, serving_rig
 from tests.kind.kind_clusters import ROOT, Images
 from tests.kind.serving_rig import MUTANTS, SHOP

@@ -14,13 +14,13 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from pytest_k8sha.clusters.providers.kind.options import KindOptions
 from pytest_k8sha.core.errors import RequestError
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.probes.polling import Poller
-from pytest_k8sha.systems.kind.options import KindOptions
+from pytest_k8sha.experiments.probes.polling import Poller
 from tests.kind import kind_clusters
 
 if TYPE_CHECKING:
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.systems.kind.engine import Engine
+    from pytest_k8sha.clusters.providers.kind.engine import Engine
 
 DRIVER = "folders.k8sha.dev"
 STORAGE = "storage.k8s.io/v1"

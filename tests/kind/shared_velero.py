@@ -12,12 +12,12 @@ from urllib.parse import urlsplit
 import yaml
 
 from pytest_k8sha import Cluster
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.clusters.verbs.images import containers
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import parallel_map
-from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan
-from pytest_k8sha.systems.kind.engine import Engine
+from pytest_k8sha.experiments.backups.plan import ObjectStorePlan
 from pytest_k8sha.systems.velero import server
 from pytest_k8sha.systems.velero.archive import API
 from tests.integration.helpers import s3, velero_rig

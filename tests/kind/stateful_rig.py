@@ -10,14 +10,14 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.databases.operators import await_primary
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.mutants import Mutant
+from pytest_k8sha.experiments.databases.operators import await_primary
 from pytest_k8sha.systems.postgres import SYSTEM as POSTGRES_SYSTEM
 from pytest_k8sha.systems.postgres.database import Postgres, PostgresDatabase, PostgresOperator
 from tests import detection

@@ -5,9 +5,9 @@ from __future__ import annotations
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.meshes.callers import Caller, summary
-from pytest_k8sha.faults.meshes.mesh import MeshService, ServiceMesh
-from pytest_k8sha.faults.meshes.testbed import Testbed
+from pytest_k8sha.experiments.meshes.callers import Caller, summary
+from pytest_k8sha.experiments.meshes.mesh import MeshService, ServiceMesh
+from pytest_k8sha.experiments.meshes.testbed import Testbed
 
 
 def testbed(cluster: Cluster, namespace: str) -> Testbed:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from pytest_k8sha.disaster_recovery.multicluster.engines import (
+from pytest_k8sha.experiments.federation.engines import (
     ClusterOverride,
     EachMember,
     customize_for_cluster,

@@ -8,16 +8,16 @@ from collections.abc import Collection, Iterable
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha import reports
+from pytest_k8sha import results as reports
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.kube.client import Client
 from pytest_k8sha.clusters.providers.local.programs import Finder
 from pytest_k8sha.core.fix import Change
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES, Settings
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.reports.fixes.fix_text import command
-from pytest_k8sha.reports.problems import Problem, object_problems
-from pytest_k8sha.rules.mutants import Mutant
+from pytest_k8sha.results.fixes.fix_text import command
+from pytest_k8sha.results.problems import Problem, object_problems
 
 Json = dict[str, Any]
 

@@ -14,7 +14,7 @@ import yaml
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.multicluster.cluster_status import LEADERS
+from pytest_k8sha.models.fleet.cluster_status import LEADERS
 
 HELD = 1.2
 """Seconds that the slow path holds each answer back."""

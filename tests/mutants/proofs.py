@@ -9,7 +9,7 @@ import pytest
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from pytest_k8sha.rules.mutants import Mutant
+    from pytest_k8sha.checks.mutants import Mutant
 
 APART = 10.0
 """What a cluster of its own costs, in mutants that share one."""

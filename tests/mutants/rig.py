@@ -14,6 +14,7 @@ from typing import Any
 
 import yaml
 
+from pytest_k8sha.checks.mutants import Mutant, union
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.base import ClusterState
@@ -22,6 +23,7 @@ from pytest_k8sha.clusters.provisioner import ClusterProvisioner
 from pytest_k8sha.clusters.run import RunFolder
 from pytest_k8sha.clusters.spec import FleetSpec
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.catalogue.declaration import Catalogue
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.runtime.processes import usable_cores
@@ -29,8 +31,6 @@ from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.catalogue import Catalogue
-from pytest_k8sha.rules.mutants import Mutant, union
 from tests.integration.helpers import s3
 from tests.matrix import Matrix
 from tests.mutants import fleets, setups

@@ -17,6 +17,7 @@ from typing import Any
 
 import yaml
 
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.manifests import Manifest
@@ -25,9 +26,8 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.backup.manifests import backup
-from pytest_k8sha.faults.probes.cluster_health import canary
-from pytest_k8sha.rules.mutants import Mutant
+from pytest_k8sha.experiments.backups.manifests import backup
+from pytest_k8sha.experiments.probes.cluster_health import canary
 from pytest_k8sha.systems.etcd import snapshot
 from tests.integration.helpers import s3
 from tests.mutants.outcome import SHOP

@@ -18,19 +18,19 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.availability.networking import cluster_dns
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.changes import create
+from pytest_k8sha.core.catalogue.declaration import Catalogue
 from pytest_k8sha.core.errors import WaitTimeout
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety import hash_chain
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.catalogue import Catalogue
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.suites.availability.networking import cluster_dns
 from tests.mutants import fix_proof, setups
 from tests.mutants.fix_proof import Json
 from tests.mutants.rig import PATIENT, SUITES, Rig

@@ -16,19 +16,20 @@ from typing import Any
 import pytest
 import yaml
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.tenancy.admission import pod_violations
+from pytest_k8sha.checks.tenancy.fixes.pod_security import meets
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.core.catalogue import permissions
+from pytest_k8sha.core.catalogue.declaration import SUITES, Catalogue
 from pytest_k8sha.core.model import Impact, Run
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules import mutants, permissions
-from pytest_k8sha.rules.catalogue import SUITES, Catalogue
-from pytest_k8sha.rules.tenancy import pod_variants
-from pytest_k8sha.rules.tenancy.tenant import Tenant
-from pytest_k8sha.suites.tenancy.admission import pod_violations
-from pytest_k8sha.suites.tenancy.fixes.pod_security import meets
+from pytest_k8sha.models.tenants import pod_variants
+from pytest_k8sha.models.tenants.tenant import Tenant
 from tests.conftest import kept
 from tests.mutants import fix_proof
 from tests.mutants.fix_proof import Json

@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.core.catalogue.declaration import Catalogue
 from pytest_k8sha.core.model import Impact
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.catalogue import Catalogue
 from tests import detection
 from tests.mutants import fix_proof
 from tests.mutants.proofs import marked

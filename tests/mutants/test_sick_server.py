@@ -15,19 +15,19 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import yaml
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube.client import Client
 from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.catalogue.declaration import Catalogue, CheckSpec, spec_of
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.catalogue import Catalogue, CheckSpec, spec_of
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.rules.tenancy.models.namespace import NamespaceModel
-from pytest_k8sha.rules.tenancy.models.registry import Models
-from pytest_k8sha.rules.tenancy.resource_usage.usage import Thresholds
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.models.tenants.resource_usage.usage import Thresholds
+from pytest_k8sha.models.tenants.tenancy_models.namespace import NamespaceModel
+from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 from tests.mutants.sick_server import SickServer
 
 if TYPE_CHECKING:

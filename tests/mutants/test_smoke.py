@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.mutants import Mutant
 from tests import detection
 from tests.mutants.rig import HOMES, OPTIONS, PATIENT, Rig
 from tests.mutants.setups import GOOD_PLAN

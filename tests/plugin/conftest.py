@@ -30,8 +30,8 @@ for _name in (
     "pytest_k8sha.plugin.provision",
     "pytest_k8sha.plugin.recording.results",
     "pytest_k8sha.plugin.registration",
-    "pytest_k8sha.reports.html",
-    "pytest_k8sha.reports.terminal",
+    "pytest_k8sha.results.html",
+    "pytest_k8sha.results.terminal",
 ):
     import_module(_name)
 

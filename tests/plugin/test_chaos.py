@@ -139,7 +139,7 @@ def test_an_objective_that_is_not_kept_fails(real: Inner) -> None:
 
 
 LITMUS = """
-from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Target
+from pytest_k8sha.experiments.faults.engine import Candidates, Observation, Target
 
 class Litmus:
     '''Another project's engine: it takes a ConfigMap away, and puts it back.'''
@@ -160,7 +160,7 @@ def pytest_k8sha_chaos_engines(config):
 """
 
 MADE = """
-from pytest_k8sha.faults.chaos.spec import experiment_spec
+from pytest_k8sha.experiments.faults.spec import experiment_spec
 
 def of(group):
     return experiment_spec(

@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha.core import renamed_tests
+from pytest_k8sha.core.catalogue.declaration import Catalogue, spec_of
+from pytest_k8sha.core.catalogue.system_checks import built_in_nodes
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.rules.catalogue import Catalogue, spec_of
-from pytest_k8sha.rules.system_checks import built_in_nodes
 from tests.plugin.test_bundled_suites import collect
 
 EARLIER = json.loads((Path(__file__).parent / "data" / "earlier_node_ids.json").read_text())

@@ -76,7 +76,7 @@ def test_mistake(inner: Inner, case: str) -> None:
 
 
 MODEL = """
-from pytest_k8sha.rules.tenancy.models.namespace import NamespaceModel
+from pytest_k8sha.models.tenants.tenancy_models.namespace import NamespaceModel
 
 class Mine(NamespaceModel):
     name = "mine"

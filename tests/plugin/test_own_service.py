@@ -56,7 +56,7 @@ def url():
         server.shutdown()
 
 def test_a_sender_that_dies(cluster, url, monkeypatch):
-    monkeypatch.setattr("pytest_k8sha.faults.service_tests.traffic.RECOVERY", 0.1)
+    monkeypatch.setattr("pytest_k8sha.experiments.traffic.traffic.RECOVERY", 0.1)
     before = psutil.Process().children()
     with pytest.raises(Inconclusive, match="process died"), cluster.traffic(url) as users:
         (sender,) = set(psutil.Process().children()) - set(before)
@@ -65,7 +65,7 @@ def test_a_sender_that_dies(cluster, url, monkeypatch):
         users.failed
 
 def test_a_service_that_never_answers(cluster, url, monkeypatch):
-    monkeypatch.setattr("pytest_k8sha.faults.service_tests.traffic.SETTLE", 2.0)
+    monkeypatch.setattr("pytest_k8sha.experiments.traffic.traffic.SETTLE", 2.0)
     with pytest.raises(Inconclusive, match="before any change"), cluster.traffic(url + "absent"):
         pytest.fail("the block ran")
 

@@ -22,7 +22,7 @@ FIXTURES = """
 @pytest.fixture(autouse=True)
 def unhurried(monkeypatch):
     # All of a diagnosis is wanted, and a busy machine is slow to get there.
-    monkeypatch.setattr("pytest_k8sha.rules.tenancy.failure_state.diagnostics.BUDGET", 60.0)
+    monkeypatch.setattr("pytest_k8sha.models.diagnosis.failure_state.diagnostics.BUDGET", 60.0)
 
 MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "settings"}, "data": {"a": "b"}}
 

@@ -13,9 +13,9 @@ from pathlib import Path
 from unittest import mock
 
 from pytest_k8sha.core.runtime import processes
-from pytest_k8sha.disaster_recovery.databases import client_verdict
-from pytest_k8sha.faults.probes.data_loss.read_anomalies import History, find_anomalies
-from pytest_k8sha.faults.probes.data_loss.writes import WriteOutcome
+from pytest_k8sha.experiments.databases import client_verdict
+from pytest_k8sha.experiments.writes.data_loss.read_anomalies import History, find_anomalies
+from pytest_k8sha.experiments.writes.data_loss.writes import WriteOutcome
 
 MISSING = "" if shutil.which("go") else "there is no Go to run Porcupine with"
 NEVER = 1 << 62

@@ -10,7 +10,7 @@ import yaml
 from pytest_k8sha.clusters.kube.discovery import Kind
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.objects import Object, group_of
-from pytest_k8sha.rules.tenancy.network import tenant_connections
+from pytest_k8sha.models.network import tenant_connections
 from tests.unit.uncached import uncached
 
 if TYPE_CHECKING:

@@ -12,12 +12,12 @@ from random import Random
 from typing import Any
 
 from pytest_k8sha.core.safety.hash_chain import Record
-from pytest_k8sha.faults.probes import summary
-from pytest_k8sha.faults.probes.objective import Objective
-from pytest_k8sha.faults.probes.outage import Fault, Outage
-from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
-from pytest_k8sha.faults.probes.target import Target
-from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.probes import summary
+from pytest_k8sha.experiments.probes.objective import Objective
+from pytest_k8sha.experiments.probes.outage import Fault, Outage
+from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
+from pytest_k8sha.experiments.probes.target import Target
 
 
 @dataclass
@@ -165,7 +165,7 @@ def earlier() -> dict[str, Course]:
 
 
 if __name__ == "__main__":
-    from pytest_k8sha.reports import make
+    from pytest_k8sha.results import make
 
     folder = Path(sys.argv[1])
     folder.mkdir(parents=True, exist_ok=True)

@@ -10,8 +10,8 @@ from unittest.mock import patch
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.safety.hash_chain import Record
-from pytest_k8sha.disaster_recovery.continuity import drill_record
-from pytest_k8sha.disaster_recovery.continuity.drill_record import (
+from pytest_k8sha.drills.continuity import drill_record
+from pytest_k8sha.drills.continuity.drill_record import (
     Attachment,
     Cause,
     Diagnosis,
@@ -22,7 +22,7 @@ from pytest_k8sha.disaster_recovery.continuity.drill_record import (
     Plan,
     StepEntry,
 )
-from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillFinding as Finding
+from pytest_k8sha.drills.continuity.drill_record import DrillFinding as Finding
 
 if TYPE_CHECKING:
     from pathlib import Path

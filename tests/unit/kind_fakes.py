@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha.clusters.providers.base import Request
+from pytest_k8sha.clusters.providers.kind.options import KindOptions
 from pytest_k8sha.core.safety.journal import Journal
-from pytest_k8sha.systems.kind.options import KindOptions
 
 DOCKER = r"""#!/bin/sh
 # Containers are files CLUSTER.NODE with their state, or empty; what a file `stuck` lists is never removed.
@@ -98,7 +98,7 @@ def install(folder: Path, monkeypatch: pytest.MonkeyPatch) -> Fakes:
     monkeypatch.setenv("PATH", f"{folder}:/usr/bin:/bin")
     monkeypatch.delenv("KIND_EXPERIMENTAL_PROVIDER", raising=False)
     for name in ("_SETTLE", "_REMOVAL_TIMEOUT"):  # these make and remove their containers at once
-        monkeypatch.setattr(f"pytest_k8sha.systems.kind.engine.{name}", 0.01)
+        monkeypatch.setattr(f"pytest_k8sha.clusters.providers.kind.engine.{name}", 0.01)
     return Fakes(folder)
 
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from pytest_k8sha.rules.tenancy.network.endpoints import Address, NamedPort, Namespace, Pod
-from pytest_k8sha.rules.tenancy.network.policy import Policy, of
+from pytest_k8sha.models.network.endpoints import Address, NamedPort, Namespace, Pod
+from pytest_k8sha.models.network.policy import Policy, of
 
 ACME = Namespace("acme", {"kubernetes.io/metadata.name": "acme", "team": "a"})
 GLOBEX = Namespace("globex", {"kubernetes.io/metadata.name": "globex", "team": "g"})

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha import reports
+from pytest_k8sha import results as reports
 from pytest_k8sha.core.fix import Change, Fix
 from pytest_k8sha.core.safety.hash_chain import Record
 from tests.unit.report_sample import cluster

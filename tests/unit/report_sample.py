@@ -245,7 +245,7 @@ def write(path: Path, *, ended: bool = True) -> Record:
 
 
 if __name__ == "__main__":
-    from pytest_k8sha.reports import make
+    from pytest_k8sha.results import make
 
     folder = Path(sys.argv[1])
     (folder / "record.jsonl").unlink(missing_ok=True)

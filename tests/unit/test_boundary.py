@@ -12,7 +12,7 @@ import pytest
 
 from pytest_k8sha.core.model import METADATA_SERVICE
 from pytest_k8sha.core.runtime import processes
-from pytest_k8sha.rules.tenancy.network.probing.agnhost import dial
+from pytest_k8sha.experiments.connections.probing.agnhost import dial
 from tests.boundary import pods
 from tests.boundary.sitecustomize import REFUSED, OutsideRefused, is_inside, nothing_refused, watch
 

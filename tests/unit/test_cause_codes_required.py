@@ -51,7 +51,7 @@ def test_every_call_that_can_fail_passes_a_code() -> None:
         for path, text in sources.items()
         if "lint" not in path.parts and CAN_FAIL.search(text)
     }
-    del checked[Path("pytest_k8sha/rules/judge.py")]  # it passes on the code of its caller
+    del checked[Path("pytest_k8sha/core/verdicts/judge.py")]  # it passes on the code of its caller
     assert [
         f"{path}:{problem}" for path, text in checked.items() for problem in problems(text)
     ] == []

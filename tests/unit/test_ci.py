@@ -19,9 +19,9 @@ from ci.runner.lane_run import LaneRun
 from ci.runner.lanes import Lane
 from ci.runner.scheduler import Scheduler
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.catalogue.declaration import Catalogue
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.catalogue import Catalogue
 
 ROOT = Path(__file__).parents[2]
 SCRIPTS = sorted(

@@ -104,7 +104,7 @@ def test_the_rotation_has_each_python(tmp_path, programs):
         ("CHANGELOG.md", set()),
         ("docs/glossary.md", {"unit/slow"}),
         ("tests/kind/databases/test_mysql.py", {"mysql"}),
-        ("pytest_k8sha/faults/calls/proxy.py", {"unit/slow", "calls"}),
+        ("pytest_k8sha/experiments/calls/proxy.py", {"unit/slow", "calls"}),
     ],
 )
 def test_a_change_touches_the_quick_lanes_and_those_about_it(file, expected):

@@ -50,16 +50,16 @@ NOT_COMMANDS = {
         "['kubectl', *line]",
     ): "the caller of `cluster.kubectl` writes the arguments",
     ("clusters/verbs/verbs.py", "f'kubectl {verb[0]}'"): "names the feature that needs real pods",
-    ("rules/lint/containers/kubectl.py", "kubectl {"): "describes a command in the user's manifest",
+    ("lint/containers/kubectl.py", "kubectl {"): "describes a command in the user's manifest",
     (
-        "disaster_recovery/backup/coverage/jobs/containers.py",
+        "checks/restore/coverage/jobs/containers.py",
         "shlex.join",
     ): "input for our shell parser, which is neither printed nor run",
     ("clusters/cleanup/recover.py", "k8sha recover held"): "a sentence",
-    ("reports/html.py", "k8sha report · run"): "a title",
-    ("systems/kind/command.py", "kind create cluster {outcome}"): "a sentence",
+    ("results/html.py", "k8sha report · run"): "a title",
+    ("clusters/providers/kind/command.py", "kind create cluster {outcome}"): "a sentence",
     (
-        "systems/kind/faults.py",
+        "clusters/providers/kind/faults.py",
         "('kubectl', f'--kubeconfig={_ADMIN}'",
     ): "its only value is one of our API paths",
 }

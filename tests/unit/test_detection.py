@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from pydantic import ValidationError
 
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Mutant
+from pytest_k8sha.core.verdicts.judge import Judge
 from tests import detection
 
 FIRST, SECOND = "APP-WEB-001", "APP-WEB-002"

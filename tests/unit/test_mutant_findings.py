@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 import pytest_k8sha
-from pytest_k8sha.reports.problems.cause_table import cause_table
-from pytest_k8sha.rules import mutants
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.results.problems.cause_table import cause_table
 
 
 @pytest.fixture(scope="module")

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.core.catalogue.declaration import Catalogue
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.catalogue import Catalogue
 
 
 def test_each_read_only_mutant_declares_a_fix_or_why_it_has_none() -> None:

@@ -7,14 +7,14 @@ from unittest.mock import MagicMock
 
 import pytest
 
+from pytest_k8sha.checks.tenancy.provisioning import leftovers
 from pytest_k8sha.cli.project import first_test, repository
 from pytest_k8sha.clusters.kube import normalize
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
-from pytest_k8sha.disaster_recovery.backup.manifests.restore import in_order
-from pytest_k8sha.faults.service_tests.service_route import ServiceRoute
-from pytest_k8sha.rules.tenancy import template
-from pytest_k8sha.suites.tenancy.provisioning import leftovers
+from pytest_k8sha.experiments.backups.manifests.backup import Key
+from pytest_k8sha.experiments.backups.manifests.restore import in_order
+from pytest_k8sha.experiments.traffic.service_route import ServiceRoute
+from pytest_k8sha.models.tenants import template
 from pytest_k8sha.systems.velero import expected, volumes
 from pytest_k8sha.systems.velero.archive import Stored
 

@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from tests import third_party
-from tests.unit.rules.lint.test_federation import FIELDS
+from tests.unit.lint.test_federation import FIELDS
 
 ROOT = Path(__file__).parents[2]
 SCRIPT = runpy.run_path(str(ROOT / "ci/test-data"))

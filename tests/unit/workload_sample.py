@@ -8,7 +8,7 @@ from typing import Any
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.rules.workloads.model import Inventory, Workload
+from pytest_k8sha.models.workloads.model import Inventory, Workload
 
 NAMESPACE = "shop"
 

@@ -18,12 +18,14 @@ import yaml
 
 from pytest_k8sha import __version__
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.catalogue import index_file
 from pytest_k8sha.core.errors import ProgramFailed
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.core.safety.hash_chain import Record
-from pytest_k8sha.disaster_recovery.backup.real_restores import RealRestore, step_fields
-from pytest_k8sha.disaster_recovery.continuity import drill_record, follow_up, history
-from pytest_k8sha.disaster_recovery.continuity.drill_record import (
+from pytest_k8sha.drills import drill_index
+from pytest_k8sha.drills.conclusion import conclude
+from pytest_k8sha.drills.continuity import drill_record, follow_up, history
+from pytest_k8sha.drills.continuity.drill_record import (
     Attachment,
     DrillFinding,
     Event,
@@ -33,19 +35,17 @@ from pytest_k8sha.disaster_recovery.continuity.drill_record import (
     Plan,
     StepEntry,
 )
-from pytest_k8sha.disaster_recovery.continuity.period import Period
-from pytest_k8sha.drills import drill_index
-from pytest_k8sha.drills.conclusion import conclude
-from pytest_k8sha.reports import exceptions
-from pytest_k8sha.reports.formats import exports
-from pytest_k8sha.reports.nightly.baseline import Baseline
-from pytest_k8sha.reports.nightly.night import Night
-from pytest_k8sha.reports.nightly.night_index import NightIndex
-from pytest_k8sha.reports.nightly.outcome import NightOutcome
-from pytest_k8sha.reports.nightly.store import FolderStore
-from pytest_k8sha.rules import index_file
+from pytest_k8sha.drills.continuity.period import Period
+from pytest_k8sha.experiments.backups.real_restores import RealRestore, step_fields
+from pytest_k8sha.nightly.baseline import Baseline
+from pytest_k8sha.nightly.night import Night
+from pytest_k8sha.nightly.night_index import NightIndex
+from pytest_k8sha.nightly.outcome import NightOutcome
+from pytest_k8sha.results import exceptions
+from pytest_k8sha.results.formats import exports
+from pytest_k8sha.results.store import FolderStore
 from tests.unit.history_sample import CODES, IMAGE, REPLICAS, finding, result
-from tests.unit.reports.recovery import samples as recovery
+from tests.unit.results.recovery import samples as recovery
 
 YEAR = 2025
 IN_USE = {

@@ -18,9 +18,9 @@ from pytest_k8sha.core.text import one_line
 if TYPE_CHECKING:
     from datetime import date, datetime
 
-    from pytest_k8sha.disaster_recovery.continuity.calendar import Occurrence
-    from pytest_k8sha.disaster_recovery.continuity.files import Files
-    from pytest_k8sha.disaster_recovery.continuity.history import History
+    from pytest_k8sha.drills.continuity.calendar import Occurrence
+    from pytest_k8sha.drills.continuity.files import Files
+    from pytest_k8sha.drills.continuity.history import History
 
 _MAX_HEADS = 3
 """How many heads of indexes a notification carries. More would not fit into a chat message."""
@@ -51,7 +51,7 @@ def _load(
     paths: Sequence[Path], records: Sequence[Path], today: datetime | None
 ) -> tuple[Files, History, date]:
     """Returns the continuity files, the history from the records, and the day as of which they are evaluated."""
-    from pytest_k8sha.disaster_recovery.continuity import files, review
+    from pytest_k8sha.drills.continuity import files, review
 
     day = (today or clock.wall()).date()
     opened = files.load(paths or [Path()])
@@ -64,7 +64,7 @@ def _load(
 def _history(records: Sequence[Path], day: date, checks: set[str]) -> History:
     """Reads the history of drills and checks, and warns about damaged records."""
     from pytest_k8sha.cli.results import damaged_records
-    from pytest_k8sha.disaster_recovery.continuity import history
+    from pytest_k8sha.drills.continuity import history
 
     loaded = history.load(records, day, checks)
     damaged_records.warn(loaded.records)
@@ -106,8 +106,8 @@ def check(
     """
     from dataclasses import asdict
 
-    from pytest_k8sha.disaster_recovery.continuity import files, metrics, review
-    from pytest_k8sha.reports.labels import plural
+    from pytest_k8sha.drills.continuity import files, metrics, review
+    from pytest_k8sha.results.labels import plural
 
     opened, history, day = _load(paths, records, today)
     fixed: list[FileProblem] = []
@@ -164,7 +164,7 @@ def update(paths: tuple[Path, ...], *, records: tuple[Path, ...]) -> None:
 
     The last FILE is created if it does not exist. Comments in the files are preserved.
     """
-    from pytest_k8sha.disaster_recovery.continuity import files, follow_up
+    from pytest_k8sha.drills.continuity import files, follow_up
 
     paths = paths or (Path(),)
     # The last file may not exist yet.
@@ -202,8 +202,8 @@ def render(
 
     Each page is written as Markdown and as HTML, from the files and the measurements of the drills.
     """
-    from pytest_k8sha.disaster_recovery.continuity.period import Period
-    from pytest_k8sha.reports.continuity import Binder
+    from pytest_k8sha.drills.continuity.pages import Binder
+    from pytest_k8sha.drills.continuity.period import Period
 
     period = Period.of_year(year) if year else None
     binder = Binder(*_load(paths, records, today), period)
@@ -258,7 +258,7 @@ def calendar(
     Exit code 1 when a drill or an improvement is overdue, 5 when the year has no drill, else 0.
     """
     from pytest_k8sha.core.notifications import delivery, receivers
-    from pytest_k8sha.disaster_recovery.continuity.calendar import as_icalendar, occurrences
+    from pytest_k8sha.drills.continuity.calendar import as_icalendar, occurrences
 
     recipients = receivers.resolve(notify) if notify else []
     opened, history, day = _load(paths, records, today)

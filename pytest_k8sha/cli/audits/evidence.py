@@ -20,9 +20,9 @@ from pytest_k8sha.core.errors import (
 from pytest_k8sha.core.text import one_line
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.continuity.period import Period
-    from pytest_k8sha.reports.evidence.pack import Pack
-    from pytest_k8sha.reports.evidence.period_summary import Summary
+    from pytest_k8sha.audits.pack import Pack
+    from pytest_k8sha.audits.period_summary import Summary
+    from pytest_k8sha.drills.continuity.period import Period
 
 _MAX_LINES = 20
 """How many irregularities, and how many omitted files, are printed. The pack lists all."""
@@ -147,11 +147,11 @@ def pack(
     prerequisite are counted apart from those that did not apply, and suggestions apart from problems.
     """
     require_extra()
-    from pytest_k8sha.disaster_recovery.continuity.period import Period
-    from pytest_k8sha.reports import controls
-    from pytest_k8sha.reports.evidence import period_pack
-    from pytest_k8sha.reports.evidence.pack import check_arguments, make
-    from pytest_k8sha.reports.evidence.signing import SigningKey
+    from pytest_k8sha.audits import period_pack
+    from pytest_k8sha.audits.pack import check_arguments, make
+    from pytest_k8sha.audits.signing import SigningKey
+    from pytest_k8sha.drills import controls
+    from pytest_k8sha.drills.continuity.period import Period
 
     withheld = texts if withhold or texts else None
     days = None if period is None else Period.parse(period)
@@ -212,7 +212,7 @@ def pack(
 
 def _require_one_run(source: Path, *, has_period_options: bool) -> None:
     """Raises `UsageError` if the arguments make sense only with ``--period``."""
-    from pytest_k8sha.reports.labels import listed
+    from pytest_k8sha.results.labels import listed
 
     option = f"--period {clock.wall().year}"
     if has_period_options:
@@ -234,8 +234,8 @@ def _read_period(
     period: Period, locations: list[str], plan: tuple[Path, ...], downloads: Path
 ) -> Summary:
     """Reads the continuity files, the drills and the nights. Remote stores are copied into ``downloads``."""
-    from pytest_k8sha.disaster_recovery.continuity import files
-    from pytest_k8sha.reports.evidence import period_summary
+    from pytest_k8sha.audits import period_summary
+    from pytest_k8sha.drills.continuity import files
 
     opened = files.load(plan or [Path()], required=bool(plan))
     folders = []
@@ -251,10 +251,10 @@ def _read_period(
 
 def _download(location: str, folder: Path) -> Path:
     """Copies the index, the records and the SARIF reports of a remote store into a folder, and returns the folder."""
-    from pytest_k8sha.reports.evidence.night_exceptions import SARIF
-    from pytest_k8sha.reports.nightly.history import record_keys
-    from pytest_k8sha.reports.nightly.night_index import copy_index
-    from pytest_k8sha.reports.nightly.store import FolderStore, open_store
+    from pytest_k8sha.audits.night_exceptions import SARIF
+    from pytest_k8sha.nightly.night_index import copy_index
+    from pytest_k8sha.nightly.stored_history import record_keys
+    from pytest_k8sha.results.store import FolderStore, open_store
 
     store = open_store(location)
     copy = FolderStore(folder)
@@ -279,7 +279,7 @@ def _download(location: str, folder: Path) -> Path:
 
 def _show(packed: Pack, fingerprint: str) -> None:
     """Prints what the pack attests, what it lacks, and where it is."""
-    from pytest_k8sha.reports.evidence.archive import signed_count
+    from pytest_k8sha.audits.archive import signed_count
 
     predicate = packed.predicate
     console.say(predicate["summary"])
@@ -316,6 +316,6 @@ def _show(packed: Pack, fingerprint: str) -> None:
 @options.debug
 def print_controls() -> None:
     """Print the mapping of drills to controls, for a compliance owner to confirm."""
-    from pytest_k8sha.reports import controls
+    from pytest_k8sha.drills import controls
 
     console.write(controls.BUNDLED.read_text("utf-8"))

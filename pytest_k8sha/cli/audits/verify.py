@@ -85,12 +85,12 @@ def verify(
     With --earlier, each index of the earlier pack must be the beginning of an index of this one. That pack can cover a
     period or one drill, and can have another key. A pack that has no index cannot be compared.
     """
+    from pytest_k8sha.audits import archive
     from pytest_k8sha.cli.audits.evidence import require_extra
-    from pytest_k8sha.reports.evidence import archive
 
     if archive.is_pack(record):
         require_extra()
-        from pytest_k8sha.reports.evidence import verification
+        from pytest_k8sha.audits import verification
 
         pack = verification.verify(
             record,
@@ -144,7 +144,7 @@ def _verify_record(path: Path, head: str | None, length: int | None) -> dict[str
         )
 
     if verification.ok and (verification.drill_version or verification.unknown_kinds):
-        from pytest_k8sha.reports.evidence.sources import newer_format
+        from pytest_k8sha.audits.sources import newer_format
 
         reason = newer_format(verification)
         if reason:

@@ -48,7 +48,7 @@ def select(
     Check ids are looked up in the given suites and paths, or in every bundled suite. Raises `UsageError` with the
     closest valid name.
     """
-    from pytest_k8sha.rules.catalogue import ID_PATTERN
+    from pytest_k8sha.core.catalogue.declaration import ID_PATTERN
 
     suite_paths = {
         path.name: path
@@ -92,8 +92,8 @@ def select(
 
 def _nodes(ids: Iterable[str], selection: Selection) -> list[str]:
     """Returns the node ids of the checks and groups. Raises `UsageError` for an id that is in none of the paths."""
-    from pytest_k8sha.rules.catalogue import Catalogue
-    from pytest_k8sha.rules.system_checks import bundled_nodes
+    from pytest_k8sha.core.catalogue.declaration import Catalogue
+    from pytest_k8sha.core.catalogue.system_checks import bundled_nodes
 
     paths = [Path(path.partition("::")[0]) for path in selection.paths]
     nodes = bundled_nodes(paths) if selection.bundled else Catalogue.of(paths).nodes

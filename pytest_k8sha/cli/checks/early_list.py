@@ -12,8 +12,8 @@ from pytest_k8sha.cli.checks.run_outcome import RunOutcome
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from pytest_k8sha.reports.exceptions import Rule
-    from pytest_k8sha.reports.model import ReportModel
+    from pytest_k8sha.results.exceptions import Rule
+    from pytest_k8sha.results.model import ReportModel
 
 
 @dataclass
@@ -29,8 +29,8 @@ class EarlyList:
 
     def show(self) -> None:
         """Prints the list from a record that has all checks, but no end yet."""
-        from pytest_k8sha import reports
-        from pytest_k8sha.reports.terminal import Overview
+        from pytest_k8sha import results as reports
+        from pytest_k8sha.results.terminal import Overview
 
         model = reports.load([self.record])
         for run in model.runs:

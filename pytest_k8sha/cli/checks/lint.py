@@ -19,10 +19,10 @@ from pytest_k8sha.cli.app import JSON
 from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
-    from pytest_k8sha.reports.exceptions import Rule
-    from pytest_k8sha.reports.lint.baseline import Baseline
-    from pytest_k8sha.rules.lint.engine.finding import LintFinding
-    from pytest_k8sha.rules.lint.linter import Result
+    from pytest_k8sha.lint.engine.finding import LintFinding
+    from pytest_k8sha.lint.linter import Result
+    from pytest_k8sha.lint.results.baseline import Baseline
+    from pytest_k8sha.results.exceptions import Rule
 
 
 def _format(ctx: click.Context, _: click.Parameter, value: str) -> str:
@@ -101,7 +101,7 @@ def lint(
     exist, 3 when git fails, 1 when a finding fails, 5 when there are manifests and none could be checked, else 0.
     """
     from pytest_k8sha.core.runtime import garbage_collection
-    from pytest_k8sha.rules.lint import fixes
+    from pytest_k8sha.lint import fixes
 
     has_pipe = any(str(path) == "-" or path.is_fifo() or path.is_char_device() for path in paths)
     if fix and has_pipe:
@@ -159,7 +159,7 @@ def lint(
 
 def _read_rules(exceptions: Path | None) -> list[Rule]:
     """Returns the exceptions of the given file, else of the default one."""
-    from pytest_k8sha.rules.lint.sources import unrendered
+    from pytest_k8sha.lint.sources import unrendered
 
     if not exceptions:
         default = options.EXCEPTIONS
@@ -176,8 +176,8 @@ def run_linter(
 ) -> Result:
     """Reads and lints the paths. Raises `UsageError` if they do not fit into memory."""
     from pytest_k8sha.core import limits
-    from pytest_k8sha.rules.lint import linter
-    from pytest_k8sha.rules.lint.sources import files
+    from pytest_k8sha.lint import linter
+    from pytest_k8sha.lint.sources import files
 
     stdin = sys.stdin.buffer if Path("-") in paths else b""
     with suppress(MemoryError):  # memory is freed only once the exception is cleared
@@ -189,7 +189,7 @@ def run_linter(
 
 
 def _classify(result: Result, rules: list[Rule]) -> Result:
-    from pytest_k8sha.reports.lint.problems import classify
+    from pytest_k8sha.lint.results.problems import classify
 
     classify(result, rules)
     return result
@@ -199,9 +199,9 @@ def _earlier(
     result: Result, file: Path | None, revision: str, paths: Sequence[Path], namespace: str
 ) -> Baseline:
     """Returns the result in the baseline file, or else that of the revision."""
-    from pytest_k8sha.cli.project.git_revision import checked_out
+    from pytest_k8sha.core.git.git_revision import checked_out
     from pytest_k8sha.core.text import listed
-    from pytest_k8sha.reports.lint import baseline
+    from pytest_k8sha.lint.results import baseline
 
     if file:
         return baseline.load(file)
@@ -223,11 +223,11 @@ def _earlier(
 
 def _show(result: Result, fixed: list[LintFinding], format_: str) -> None:
     """Prints the result in the chosen format."""
-    from pytest_k8sha.rules.lint import output
-    from pytest_k8sha.rules.lint.engine.output import fixed_line, line
+    from pytest_k8sha.lint import output
+    from pytest_k8sha.lint.engine.output import fixed_line, line
 
     if format_ == "openreports":
-        from pytest_k8sha.reports.formats import openreports
+        from pytest_k8sha.results.formats import openreports
 
         console.dump(openreports.of_lint(result))
     elif format_ == "sarif":
@@ -235,7 +235,7 @@ def _show(result: Result, fixed: list[LintFinding], format_: str) -> None:
     elif format_ != "text":
         console.dump(output.as_dict(result, fixed))
     elif result.is_gate:
-        from pytest_k8sha.reports.lint import text
+        from pytest_k8sha.lint.results import text
 
         console.raw("\n".join([*map(fixed_line, fixed), *map(line, text.lines(result))]))
     else:

@@ -30,7 +30,7 @@ from pytest_k8sha.core.settings import Settings, bundled
 
 if TYPE_CHECKING:
     from pytest_k8sha.cli.checks.check_selection import Selection
-    from pytest_k8sha.reports.model import ReportModel
+    from pytest_k8sha.results.model import ReportModel
 
 RECORD = "record.jsonl"
 NO_TESTS_SELECTED = 5
@@ -220,8 +220,8 @@ def can_fork(chosen: Selection) -> bool:
 
 def prepare_fork(argv: Sequence[str], env: Mapping[str, str]) -> Callable[[], None]:
     """Loads what both processes need, and returns the function that runs a `command_line` in the fork."""
-    from pytest_k8sha.reports import merge  # noqa: F401 - the plugin uses much of what it imports
-    from pytest_k8sha.rules.check_index import bundled_checks
+    from pytest_k8sha.core.catalogue.check_index import bundled_checks
+    from pytest_k8sha.results import merge  # noqa: F401 - the plugin uses much of what it imports
 
     registry.systems()
     bundled_checks()

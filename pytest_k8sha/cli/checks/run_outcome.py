@@ -13,9 +13,9 @@ from pytest_k8sha.cli.app import INTERRUPTED
 from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
-    from pytest_k8sha.reports.comparison.hidden_findings import OpenFinding
-    from pytest_k8sha.reports.exceptions import Exceptions, Rule
-    from pytest_k8sha.reports.model import ReportModel
+    from pytest_k8sha.results.comparison.hidden_findings import OpenFinding
+    from pytest_k8sha.results.exceptions import Exceptions, Rule
+    from pytest_k8sha.results.model import ReportModel
 
 OTHER_ROWS = 7
 """The rows of the screen that the progress lines and pytest take, and a line of a calling script."""
@@ -40,7 +40,7 @@ class RunOutcome:
 
     def __post_init__(self) -> None:
         if self.accepted:
-            from pytest_k8sha.reports.exceptions import apply
+            from pytest_k8sha.results.exceptions import apply
 
             path, rules = self.accepted
             self.exceptions = apply(self.model, rules, str(path))
@@ -48,15 +48,15 @@ class RunOutcome:
     @cached_property
     def before(self) -> ReportModel | None:
         """The earlier run that this one is compared with."""
-        from pytest_k8sha.reports import load
+        from pytest_k8sha.results import load
 
         return load(self.earlier) if self.earlier else None
 
     def track_open_findings(self, archived: Path | None) -> None:
         """Sets `hidden`, and updates the open findings of the output folder. ``archived`` is its previous record."""
-        from pytest_k8sha.reports import load
-        from pytest_k8sha.reports.comparison import hidden_findings
-        from pytest_k8sha.reports.comparison.open_findings import OpenFindings, lasting_uids
+        from pytest_k8sha.results import load
+        from pytest_k8sha.results.comparison import hidden_findings
+        from pytest_k8sha.results.comparison.open_findings import OpenFindings, lasting_uids
 
         if not lasting_uids(self.model):
             return
@@ -81,8 +81,8 @@ class RunOutcome:
     @cached_property
     def reasons(self) -> list[str]:
         """The reasons why the run fails."""
-        from pytest_k8sha.reports.comparison import hidden_findings
-        from pytest_k8sha.reports.threshold import reasons
+        from pytest_k8sha.results.comparison import hidden_findings
+        from pytest_k8sha.results.threshold import reasons
 
         found = reasons(self.model, self.level, self.before, self.exceptions)
         if self.hidden:
@@ -92,7 +92,7 @@ class RunOutcome:
     def exit_code(self, code: int) -> int:
         """Returns the command's exit code. Only 1 depends on the level and on accepted findings; any other failure code
         means that the run did not complete."""
-        from pytest_k8sha.reports.threshold import is_open
+        from pytest_k8sha.results.threshold import is_open
 
         if code == 0 and self.hidden:
             return 1
@@ -108,7 +108,7 @@ class RunOutcome:
     @cached_property
     def page(self) -> Path:
         """The report, which is written unless pytest has done so and there are no exceptions to apply."""
-        from pytest_k8sha.reports import make
+        from pytest_k8sha.results import make
 
         page = self.record.parent / "index.html"
         if (
@@ -143,7 +143,7 @@ class RunOutcome:
             self._show_footer(code, arguments, notes, listed)
             return
 
-        from pytest_k8sha.reports.terminal import Overview
+        from pytest_k8sha.results.terminal import Overview
 
         closing = self._closing(code, notes)
         overview = Overview(self.model, self.before, self.exceptions, arguments, closing)
@@ -151,7 +151,7 @@ class RunOutcome:
             console.say(line)
 
     def _show_hidden(self, *, details: bool) -> None:
-        from pytest_k8sha.reports.comparison import hidden_findings
+        from pytest_k8sha.results.comparison import hidden_findings
 
         lines = hidden_findings.lines(self.hidden)
         rest = lines[_HIDDEN_SHOWN:]
@@ -164,7 +164,7 @@ class RunOutcome:
     def _show_footer(
         self, code: int, arguments: str, notes: Sequence[str], listed: ReportModel
     ) -> None:
-        from pytest_k8sha.reports.terminal import Overview
+        from pytest_k8sha.results.terminal import Overview
 
         # The teardown came after the list, which otherwise says this.
         if len(self.model.teardowns) > len(listed.teardowns):
@@ -177,7 +177,7 @@ class RunOutcome:
             console.say(line)
 
     def _closing(self, code: int, notes: Sequence[str]) -> list[str]:
-        from pytest_k8sha.reports.terminal import short_path
+        from pytest_k8sha.results.terminal import short_path
 
         return [*self._exit_reasons(code), *notes, f"report: {short_path(self.page)}"]
 
@@ -188,7 +188,7 @@ class RunOutcome:
 
         reasons = "; ".join(self.reasons)
         if self.level == "any":
-            from pytest_k8sha.reports.threshold import unproved
+            from pytest_k8sha.results.threshold import unproved
 
             # The lines above have the details and the only count.
             if self.reasons and not unproved(self.model):
@@ -204,7 +204,7 @@ class RunOutcome:
 
     def _cause_of_failure(self) -> str:
         """Says why a complete run fails at the level ``any``."""
-        from pytest_k8sha.reports.threshold import open_problems, reasons
+        from pytest_k8sha.results.threshold import open_problems, reasons
 
         if open_problems(self.model):
             return "problems were found"
@@ -220,7 +220,7 @@ class RunOutcome:
 def last_whole(aside: Path | None) -> list[Path]:
     """Returns the newest complete earlier record in the folder. Compared with a truncated one, most findings would look
     new. ``aside`` is the newest record of all."""
-    from pytest_k8sha.reports import load
+    from pytest_k8sha.results import load
 
     if not aside:
         return []

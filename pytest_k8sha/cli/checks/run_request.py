@@ -27,8 +27,8 @@ from pytest_k8sha.core.runtime.pytest_command import (
 
 if TYPE_CHECKING:
     from pytest_k8sha.cli.checks.check_selection import Selection
-    from pytest_k8sha.reports.exceptions import Rule
-    from pytest_k8sha.reports.model import ReportModel
+    from pytest_k8sha.results.exceptions import Rule
+    from pytest_k8sha.results.model import ReportModel
 
 REHEARSE_PATCHES = "--k8sha-rehearse-patches"
 _KEPT_NOTE = "the clusters are kept: `k8sha status` lists them, `k8sha down NAME` deletes one"
@@ -88,7 +88,7 @@ class RunRequest:
         self, selection: Selection, pytest_args: Sequence[str] = ()
     ) -> tuple[int, RunOutcome | None]:
         """Runs the selected checks. Returns the exit code, and the outcome if the run wrote a record."""
-        from pytest_k8sha.reports import shared_values
+        from pytest_k8sha.results import shared_values
 
         run = self._prepare(selection, pytest_args)
         argv = pytest_process.command_line(run.folder, selection, self._pytest_options(run))
@@ -212,7 +212,7 @@ class RunRequest:
 
     def _write_reports(self, run: _PreparedRun, pytest_code: int) -> RunOutcome | None:
         """Reads the record, and writes the HTML report and the exports. Returns None if the run has no record."""
-        from pytest_k8sha import reports
+        from pytest_k8sha import results as reports
         from pytest_k8sha.core.runtime import signals
 
         # A usage error occurs before the first line is written, so an existing record belongs to another run.
@@ -239,7 +239,7 @@ class RunRequest:
         if not (self.sarif or self.junit or self.openreports or self.dot):
             return
 
-        from pytest_k8sha.reports.formats import exports
+        from pytest_k8sha.results.formats import exports
 
         exports.write(
             model, sarif=self.sarif, junit=self.junit, openreports=self.openreports, dot=self.dot
@@ -248,7 +248,7 @@ class RunRequest:
     def _print(self, outcome: RunOutcome, code: int, listed: ReportModel | None) -> None:
         """Prints the result as JSON or as a summary. ``listed`` is the part of the run whose list has been printed."""
         if self.as_json:
-            from pytest_k8sha.reports import as_json
+            from pytest_k8sha.results import as_json
 
             report = as_json(outcome.model, outcome.before, outcome.exceptions)
             paths = {"record": str(outcome.record), "page": str(outcome.page)}

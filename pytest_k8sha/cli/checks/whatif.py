@@ -167,7 +167,7 @@ def whatif(
 
 def _validate_searches(paths: tuple[Path, ...], out: Path) -> None:
     """Raises `UsageError` for a record without a search, and for one that this run would replace."""
-    from pytest_k8sha.reports.dependencies import searched
+    from pytest_k8sha.results.dependencies import searched
 
     for path in paths:
         folder = path if path.is_dir() else path.parent
@@ -213,8 +213,8 @@ def _cluster_option(path: Path, question: WhatIf) -> str:
 
 def _write_markdown(outcome: RunOutcome, path: Path) -> None:
     from pytest_k8sha.core import files
-    from pytest_k8sha.reports.formats.junit import code_block
-    from pytest_k8sha.reports.terminal import Overview, arguments_for
+    from pytest_k8sha.results.formats.junit import code_block
+    from pytest_k8sha.results.terminal import Overview, arguments_for
 
     overview = Overview(
         outcome.model, outcome.before, outcome.exceptions, arguments_for([outcome.record])

@@ -16,7 +16,7 @@ from pytest_k8sha.core.settings import Settings, bundled
 from pytest_k8sha.core.text import one_line
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
+    from pytest_k8sha.drills.continuity.drill_record import DrillResult
     from pytest_k8sha.drills.drill import Drill
     from pytest_k8sha.drills.spec import DrillStep, Location
 
@@ -143,8 +143,8 @@ def _preflight(loaded: Drill) -> dict[Location, str]:
     from pytest_k8sha.clusters.spec import FleetSpec
     from pytest_k8sha.core import temporary
     from pytest_k8sha.drills.spec import step_id, walk
-    from pytest_k8sha.faults.chaos.engines.registry import engine_for
-    from pytest_k8sha.faults.chaos.experiment import Experiment
+    from pytest_k8sha.experiments.faults.engines.registry import engine_for
+    from pytest_k8sha.experiments.faults.experiment import Experiment
 
     settings = Settings.from_environment()
     registry = Registry()

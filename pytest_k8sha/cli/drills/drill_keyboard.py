@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.runtime import descriptors
 from pytest_k8sha.drills.checkpoint import parse_finding
-from pytest_k8sha.faults.probes.polling import Poller
+from pytest_k8sha.experiments.probes.polling import Poller
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.checkpoint import Checkpoint, Question

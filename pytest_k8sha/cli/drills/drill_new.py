@@ -41,7 +41,7 @@ def _approver(ctx: click.Context, _: click.Parameter, value: str) -> str:
 
 def _ask_for_witness(operator: str, approver: str) -> str:
     """Asks for the witness, who is optional. A script that gives only the required answers gets none."""
-    from pytest_k8sha.disaster_recovery.continuity.drill_record import same_person
+    from pytest_k8sha.drills.continuity.drill_record import same_person
 
     source = click.get_current_context().get_parameter_source("approver")
     if source is not click.core.ParameterSource.PROMPT:

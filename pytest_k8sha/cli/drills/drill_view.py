@@ -24,7 +24,7 @@ from pytest_k8sha.core import clock, commands
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import one_line, printable
 from pytest_k8sha.drills.runner import Runner
-from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
+from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.context import Context

@@ -1,4 +1,4 @@
-"""``k8sha chaos``. The package `faults.chaos` does the work.
+"""``k8sha chaos``. The package `experiments.faults` does the work.
 
 Start with `chaos`.
 """

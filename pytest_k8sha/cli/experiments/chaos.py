@@ -13,7 +13,7 @@ from pytest_k8sha.cli.subcommands import ExtensibleGroup
 from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.lint.engine.shapes import Bundle
+    from pytest_k8sha.lint.engine.shapes import Bundle
 
 
 @click.group("chaos", cls=ExtensibleGroup)
@@ -52,9 +52,9 @@ def lint(
 
     Exit code 2 when a file cannot be read, 1 with errors, 5 without any experiment, else 0.
     """
-    from pytest_k8sha.faults.chaos.lint import linter
-    from pytest_k8sha.faults.chaos.lint.fix import fix_file
-    from pytest_k8sha.rules.lint.engine import output
+    from pytest_k8sha.lint.chaos import linter
+    from pytest_k8sha.lint.chaos.fix import fix_file
+    from pytest_k8sha.lint.engine import output
 
     if sarif and as_json:
         raise UsageError(
@@ -88,7 +88,7 @@ def lint(
 @options.debug
 def rules(*, markdown: bool, as_json: bool) -> None:
     """List every rule of the linter."""
-    from pytest_k8sha.faults.chaos.lint import catalogue
+    from pytest_k8sha.lint.chaos import catalogue
 
     all_rules = catalogue.rules()
     if as_json:
@@ -116,6 +116,6 @@ chaos.add_command(chaos_run.run)
 
 def _bundle(schemas: Path | None) -> Bundle | None:
     """Returns the schemas in a folder of CRDs. None stands for the bundled ones."""
-    from pytest_k8sha.rules.lint.for_systems.chaos_linters import load_schemas
+    from pytest_k8sha.lint.for_systems.chaos_linters import load_schemas
 
     return load_schemas(schemas) if schemas is not None else None

@@ -17,10 +17,10 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.runtime.signals import Interruption
     from pytest_k8sha.core.safety.journal import Journal
-    from pytest_k8sha.faults.chaos.abort import Abort, ManualAbort
-    from pytest_k8sha.faults.chaos.spec import ExperimentSpec
-    from pytest_k8sha.faults.probes.availability import Probe
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.core.verdicts.judge import Judge
+    from pytest_k8sha.experiments.faults.abort import Abort, ManualAbort
+    from pytest_k8sha.experiments.faults.spec import ExperimentSpec
+    from pytest_k8sha.experiments.probes.availability import Probe
 
 
 @click.command("run")
@@ -79,10 +79,10 @@ def run(
     from pytest_k8sha.cli.experiments import chaos_view
     from pytest_k8sha.core.model import Verdict
     from pytest_k8sha.core.runtime.signals import Interruption
-    from pytest_k8sha.faults.chaos import files
-    from pytest_k8sha.faults.chaos.abort import Abort, ManualAbort
-    from pytest_k8sha.faults.chaos.experiment import NotRecovered
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.core.verdicts.judge import Judge
+    from pytest_k8sha.experiments.faults import files
+    from pytest_k8sha.experiments.faults.abort import Abort, ManualAbort
+    from pytest_k8sha.experiments.faults.experiment import NotRecovered
 
     experiments = files.load(paths)
     abort = Abort.parse(abort_if) if abort_if else None
@@ -152,7 +152,7 @@ def _run(
 ) -> dict[str, Any]:
     """Runs the experiments under the live view. Returns the comparison with the control phase, if there was one."""
     from pytest_k8sha.cli.experiments.chaos_view import View
-    from pytest_k8sha.faults.chaos.runner import Trial
+    from pytest_k8sha.experiments.faults.runner import Trial
 
     with View(cluster.name, orders, probe, manual_abort) as view:
         trial = Trial(cluster, orders, abort, manual_abort=manual_abort.look, on_phase=view.tell)
@@ -170,7 +170,7 @@ def _note(text: str) -> None:
 def _probe(
     url: str, rate: float, timeout: float, objective: str | None, journal: Journal | None = None
 ) -> Probe:
-    from pytest_k8sha.faults.probes.availability import availability
+    from pytest_k8sha.experiments.probes.availability import availability
 
     return availability(url, rate=rate, timeout=timeout, objective=objective, journal=journal)
 
@@ -180,12 +180,12 @@ def _cluster(
     cluster: tuple[str, ...], fleet: Path | None, interruption: Interruption
 ) -> Iterator[tuple[Cluster, Journal]]:
     """Opens the single given cluster in a run of its own, and deletes the run's objects afterwards."""
+    from pytest_k8sha.checks.undo_handlers import WAYS
     from pytest_k8sha.clusters.cleanup.recover import sweep
     from pytest_k8sha.clusters.fleet import Fleet
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.clusters.provisioner import ClusterProvisioner
     from pytest_k8sha.clusters.run import RunFolder
-    from pytest_k8sha.suites.undo_handlers import WAYS
 
     settings = Settings.from_environment()
     registry = Registry()

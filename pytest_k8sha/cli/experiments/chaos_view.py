@@ -18,11 +18,11 @@ if TYPE_CHECKING:
 
     from rich.console import RenderableType
 
-    from pytest_k8sha.faults.chaos.abort import ManualAbort
-    from pytest_k8sha.faults.chaos.experiment import Phase
-    from pytest_k8sha.faults.chaos.spec import ExperimentSpec
-    from pytest_k8sha.faults.probes.availability import Probe
-    from pytest_k8sha.faults.probes.sample import Sample
+    from pytest_k8sha.experiments.faults.abort import ManualAbort
+    from pytest_k8sha.experiments.faults.experiment import Phase
+    from pytest_k8sha.experiments.faults.spec import ExperimentSpec
+    from pytest_k8sha.experiments.probes.availability import Probe
+    from pytest_k8sha.experiments.probes.sample import Sample
 
 KEY = "a"
 """The key that aborts the experiment."""
@@ -80,7 +80,7 @@ class View:
             console.note(text)
 
     def tell(self, order: ExperimentSpec, phase: Phase) -> None:
-        """Shows that a phase began or ended. Called by `pytest_k8sha.faults.chaos.runner.Trial`."""
+        """Shows that a phase began or ended. Called by `pytest_k8sha.experiments.faults.runner.Trial`."""
         if phase.ended is None:
             self._phases.append((order, phase))
             self._since = clock.Deadline(0)

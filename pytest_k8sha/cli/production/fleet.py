@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.providers.base import ClusterState
     from pytest_k8sha.core.model import Impact
-    from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
+    from pytest_k8sha.models.fleet.overview import Overview
 
 
 @click.group("fleet", cls=ExtensibleGroup)
@@ -55,7 +55,7 @@ def status(
     its nodes cannot be read.
     """
     from pytest_k8sha.core.model import Verdict
-    from pytest_k8sha.disaster_recovery.multicluster import overview
+    from pytest_k8sha.models.fleet import overview
 
     with opened(_states(contexts, kubeconfig, all_contexts=all_contexts)) as clusters:
         result = overview.collect_status(clusters, timeout)
@@ -117,8 +117,8 @@ def drift(
     Fields that the API server sets are ignored, and so is the order of lists where it has no meaning. Values are not
     shown. The output says what was not compared. Exit code 1 when something differs.
     """
-    from pytest_k8sha.disaster_recovery.multicluster import drift as drifts
-    from pytest_k8sha.disaster_recovery.multicluster import drift_scope
+    from pytest_k8sha.models.fleet import drift as drifts
+    from pytest_k8sha.models.fleet import drift_scope
 
     compared_kinds = [drifts.kind_of(text) for text in kinds] or drifts.USUAL
     declared = [drifts.Override.parse(text) for text in overrides]
@@ -211,7 +211,8 @@ def show(result: Overview) -> None:
     """Prints the status of the clusters as a table, the permissions of each context, and the problems."""
     from pytest_k8sha.core import clock
     from pytest_k8sha.core.model import Verdict
-    from pytest_k8sha.disaster_recovery.multicluster import VERBS, table
+    from pytest_k8sha.experiments.federation import VERBS
+    from pytest_k8sha.models.fleet import table
 
     columns = ["cluster", "state", *table.COLUMNS]
     cells = []
@@ -238,7 +239,7 @@ def show(result: Overview) -> None:
 
 
 def _outside_system_namespaces(objects: Iterable[dict[str, Any]]) -> list[dict[str, Any]]:
-    from pytest_k8sha.rules.workloads.namespaces import is_system
+    from pytest_k8sha.models.workloads.namespaces import is_system
 
     return [obj for obj in objects if not is_system(obj["metadata"].get("namespace", ""))]
 

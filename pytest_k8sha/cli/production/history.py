@@ -15,10 +15,10 @@ from pytest_k8sha.core.errors import UsageError, write_errors
 from pytest_k8sha.core.text import one_line
 
 if TYPE_CHECKING:
-    from pytest_k8sha.reports.fault_table.commands import Command
-    from pytest_k8sha.reports.fault_table.table import Cell, FaultTable
-    from pytest_k8sha.reports.history.model import History
-    from pytest_k8sha.reports.history.nights import Sources
+    from pytest_k8sha.nightly.history.fault_table.commands import Command
+    from pytest_k8sha.nightly.history.fault_table.table import Cell, FaultTable
+    from pytest_k8sha.nightly.history.model import History
+    from pytest_k8sha.nightly.history.nights import Sources
 
 STORE = "k8sha-records"
 """The default folder of the records of `k8sha nightly`."""
@@ -103,8 +103,8 @@ def history(
     k8sha-trials). It contacts no cluster. The exit code is 0 when the page was written, whatever it shows.
     """
     from pytest_k8sha.core import files, temporary
-    from pytest_k8sha.reports.history import json_export, page
-    from pytest_k8sha.reports.history.build import build
+    from pytest_k8sha.nightly.history import json_export, page
+    from pytest_k8sha.nightly.history.build import build
 
     # An unset variable, as in `--team "$TEAM"`, must not select every team.
     if not all(options.split([value]) for value in (*team, *namespace)):
@@ -147,9 +147,9 @@ def _sources(locations: tuple[str, ...], folder: Path) -> Sources:
 
     Raises `UsageError` if there is none.
     """
-    from pytest_k8sha.reports.history.nights import Sources
-    from pytest_k8sha.reports.nightly.history import add_store
-    from pytest_k8sha.reports.nightly.store import open_store
+    from pytest_k8sha.nightly.history.nights import Sources
+    from pytest_k8sha.nightly.stored_history import add_store
+    from pytest_k8sha.results.store import open_store
 
     sources = Sources()
     for location in locations:
@@ -183,8 +183,8 @@ def _show_details(result: History) -> None:
 
 def _show_screen(result: History, command: str) -> None:
     """Prints as much as fits one screen. ``command`` prints the details."""
-    from pytest_k8sha.reports.screen import ScreenSection, cut, fit, listing
-    from pytest_k8sha.reports.terminal import ROWS
+    from pytest_k8sha.results.screen import ScreenSection, cut, fit, listing
+    from pytest_k8sha.results.terminal import ROWS
 
     sections: list[_Section] = [(line, []) for line in _opening(result)]
     sections.append((_team_counts(result), []))
@@ -204,7 +204,7 @@ def _show_screen(result: History, command: str) -> None:
 
 def _opening(result: History) -> list[str]:
     """Returns the first lines of the output: the headline, the warnings, and the problems by state."""
-    from pytest_k8sha.reports.history import text
+    from pytest_k8sha.nightly.history import text
 
     headline = f"{text.headline(result)}. {text.period(result)}"
     return [headline, *text.warnings(result), text.states(result)]
@@ -216,7 +216,7 @@ def _warnings(result: History) -> list[str]:
 
 def _team_counts(result: History) -> str:
     """Returns the number of open problems of each team. Empty unless there are several teams."""
-    from pytest_k8sha.reports.history import text
+    from pytest_k8sha.nightly.history import text
 
     counts = Counter(text.team(case.team) for case in result.open)
     if len(counts) < 2:
@@ -226,7 +226,7 @@ def _team_counts(result: History) -> str:
 
 def _show_teams(result: History) -> None:
     """Prints the table of open problems by team and severity."""
-    from pytest_k8sha.reports.history import text
+    from pytest_k8sha.nightly.history import text
 
     if not result.open:
         return
@@ -244,8 +244,8 @@ def _show_teams(result: History) -> None:
 
 def _changes(result: History) -> Iterator[_Section]:
     """Yields what changed in the last night, and the exceptions that expire."""
-    from pytest_k8sha.reports.history import text
-    from pytest_k8sha.reports.labels import plural
+    from pytest_k8sha.nightly.history import text
+    from pytest_k8sha.results.labels import plural
 
     if result.nights:
         new = [f"new: {case.title} ({text.place(case)})" for case in result.new]

@@ -137,9 +137,9 @@ def install(
     """
     from pytest_k8sha.cli.production import install_files
     from pytest_k8sha.core import yaml_io
-    from pytest_k8sha.reports.nightly.installation import FLEET, TENANTS, Installation
-    from pytest_k8sha.rules import permissions
-    from pytest_k8sha.rules.tenancy.discovery import mapping
+    from pytest_k8sha.core.catalogue import permissions
+    from pytest_k8sha.models.tenants.discovery import mapping
+    from pytest_k8sha.nightly.installation import FLEET, TENANTS, Installation
 
     _check_schedule(schedule, time_zone)
     _check_names(name, namespace, cluster_name)
@@ -210,7 +210,7 @@ def _nightly_arguments() -> list[str]:
     """Returns the arguments after ``--``. They are validated now, not in the first nightly run."""
     from pytest_k8sha.cli.production.nightly import nightly
     from pytest_k8sha.core.safety import written_credentials
-    from pytest_k8sha.reports.nightly.team_receivers import split
+    from pytest_k8sha.nightly.team_receivers import split
 
     arguments = run.pytest_arguments()
     parameters = nightly.make_context("k8sha nightly", list(arguments)).params
@@ -240,7 +240,7 @@ def _nightly_arguments() -> list[str]:
 def _check_bucket(bucket: str) -> None:
     """Raises `UsageError` for a bucket URL that is invalid or has a credential."""
     from pytest_k8sha.core.safety import written_credentials
-    from pytest_k8sha.reports.nightly.store import split_bucket
+    from pytest_k8sha.results.store import split_bucket
 
     if written_credentials.first_line_in(bucket):
         remedy = "put AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY into the job's Secret"

@@ -14,8 +14,8 @@ from pytest_k8sha.core.errors import FileProblems, UsageError
 from pytest_k8sha.core.safety import written_credentials
 from pytest_k8sha.core.yaml_io.documents import parse
 from pytest_k8sha.drills.digests import is_credential_file
-from pytest_k8sha.reports.nightly.installation import FLEET, TENANTS
-from pytest_k8sha.rules.tenancy.discovery import mapping
+from pytest_k8sha.models.tenants.discovery import mapping
+from pytest_k8sha.nightly.installation import FLEET, TENANTS
 
 _KEY = re.compile(r"(?!\.+$)[-._a-zA-Z0-9]+")
 

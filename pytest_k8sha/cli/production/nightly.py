@@ -31,9 +31,9 @@ from pytest_k8sha.core.settings import Settings
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.notifications.receivers import Receiver
-    from pytest_k8sha.reports.nightly.night import Night, Observer
-    from pytest_k8sha.reports.nightly.outcome import NightOutcome
-    from pytest_k8sha.reports.nightly.team_receivers import TeamReceivers
+    from pytest_k8sha.nightly.night import Night, Observer
+    from pytest_k8sha.nightly.outcome import NightOutcome
+    from pytest_k8sha.nightly.team_receivers import TeamReceivers
 
 SECONDS = options.Seconds()
 COUNT = click.IntRange(min=1)
@@ -179,16 +179,17 @@ def nightly(
     records, the index, the reports, a notification or the metrics could not be delivered.
     """
     from pytest_k8sha.cli.results import damaged_records
+    from pytest_k8sha.core.catalogue.system_checks import built_in_ids
     from pytest_k8sha.core.network import http_request
     from pytest_k8sha.core.notifications.delivery import index_line
     from pytest_k8sha.core.notifications.receivers import resolve
     from pytest_k8sha.core.notifications.safe_text import SafeText
-    from pytest_k8sha.reports.model import Selection
-    from pytest_k8sha.reports.nightly import history, metrics, retention, team_receivers
-    from pytest_k8sha.reports.nightly.failures import Failures
-    from pytest_k8sha.reports.nightly.night_index import NightIndex
-    from pytest_k8sha.reports.nightly.outcome import NightOutcome
-    from pytest_k8sha.rules.system_checks import built_in_ids
+    from pytest_k8sha.nightly import metrics, retention, team_receivers
+    from pytest_k8sha.nightly import stored_history as history
+    from pytest_k8sha.nightly.failures import Failures
+    from pytest_k8sha.nightly.night_index import NightIndex
+    from pytest_k8sha.nightly.outcome import NightOutcome
+    from pytest_k8sha.results.model import Selection
 
     receivers = resolve(notify)
     typed_names = [*selection, *skip, *cluster, *team, *namespace, night, fleet, exceptions]
@@ -330,8 +331,8 @@ def _check_listen_address(address: str) -> None:
 
 def _trials(records: str, stack: ExitStack) -> Path | None:
     """Returns a folder with the trials of the store, which exists until ``stack`` closes. None if there are none."""
-    from pytest_k8sha.reports.nightly.history import fetch_trials
-    from pytest_k8sha.reports.nightly.store import open_store
+    from pytest_k8sha.nightly.stored_history import fetch_trials
+    from pytest_k8sha.results.store import open_store
 
     try:
         trials = fetch_trials(open_store(records), stack.enter_context(temporary.folder()))
@@ -350,8 +351,8 @@ def _observer(
 ) -> tuple[list[str], Observer]:
     """Returns the cluster names, and the function that runs pytest on one cluster."""
     from pytest_k8sha.clusters.providers.registry import Registry
-    from pytest_k8sha.disaster_recovery.failover import declared_standbys
-    from pytest_k8sha.rules.tenancy.models.registry import Models
+    from pytest_k8sha.experiments.failover import declared_standbys
+    from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 
     if not clusters and fleet is None:
         raise UsageError(
@@ -370,7 +371,7 @@ def _observer(
     whole_fleet = spec.model_dump_json(by_alias=True, exclude_unset=True)
 
     pytest_args = [*plugin_options, *run.pytest_arguments()]
-    pytest_args += ["-p", "pytest_k8sha.plugin.nightly_run", "--k8sha-nightly"]
+    pytest_args += ["-p", "pytest_k8sha.nightly.nightly_run", "--k8sha-nightly"]
 
     def observe(name: str, record: Path, earlier: Path | None) -> None:
         # Each process gets a fleet of one cluster.
@@ -453,9 +454,9 @@ def _shard(text: str | None, night: str | None) -> tuple[int, int]:
 
 def _night(records: str, name: str | None, clusters: list[str], shards: int) -> Night:
     """Opens the store and returns the night. Raises `UsageError` if its name is invalid or was already reported."""
-    from pytest_k8sha.reports.nightly.baseline import NIGHT, Baseline
-    from pytest_k8sha.reports.nightly.night import Night, default_name
-    from pytest_k8sha.reports.nightly.store import open_store
+    from pytest_k8sha.nightly.baseline import NIGHT, Baseline
+    from pytest_k8sha.nightly.night import Night, default_name
+    from pytest_k8sha.results.store import open_store
 
     name = name or default_name()
     if not re.fullmatch(NIGHT, name):
@@ -510,10 +511,10 @@ def _show(outcome: NightOutcome, out: Path, arguments: str, *, details: bool) ->
 
     After an error of the run, it prints everything, because the records in ``out`` may be missing.
     """
-    from pytest_k8sha.reports import summary, terminal
-    from pytest_k8sha.reports.nightly import message
-    from pytest_k8sha.reports.recovery import text as recovery_text
-    from pytest_k8sha.reports.recovery.table import recovery_table
+    from pytest_k8sha.nightly import message
+    from pytest_k8sha.results import summary, terminal
+    from pytest_k8sha.results.recovery import text as recovery_text
+    from pytest_k8sha.results.recovery.table import recovery_table
 
     report = [] if outcome.errors else [f"report: {out / 'index.html'}"]
     if details or outcome.errors:
@@ -531,7 +532,7 @@ def _show(outcome: NightOutcome, out: Path, arguments: str, *, details: bool) ->
 def _notify(outcome: NightOutcome, receivers: Sequence[Receiver], link: str) -> bool:
     """Sends the notifications, and returns whether all were delivered."""
     from pytest_k8sha.core.notifications.delivery import send
-    from pytest_k8sha.reports.nightly import message
+    from pytest_k8sha.nightly import message
 
     if not outcome.noteworthy:
         return True
@@ -549,7 +550,7 @@ def _notify_teams(
     outcome: NightOutcome, teams: Mapping[str, TeamReceivers], link: str
 ) -> list[str]:
     """Notifies each team, and returns those with a receiver that failed."""
-    from pytest_k8sha.reports.nightly.team_receivers import notify
+    from pytest_k8sha.nightly.team_receivers import notify
 
     unnotified = []
     for team, entry in teams.items():

@@ -104,8 +104,8 @@ def rbac(
     creates just the role. Its rules cover the checks of the chosen suites, and name no subresource. It may impersonate
     only with `--tenants` or `--full`.
     """
+    from pytest_k8sha.core.catalogue import permissions
     from pytest_k8sha.core.model import Impact
-    from pytest_k8sha.rules import permissions
 
     if Impact.parse(impact) > Impact.OBSERVE:
         problem = "a role can be generated only for the impact observe"
@@ -129,7 +129,7 @@ def rbac(
 
     identities: dict[str, set[str]] = {}
     if tenants:
-        from pytest_k8sha.rules.tenancy.discovery import mapping
+        from pytest_k8sha.models.tenants.discovery import mapping
 
         identities = mapping.impersonated(mapping.read(tenants))
 

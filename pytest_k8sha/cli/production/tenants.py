@@ -19,8 +19,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.clusters.spec import FleetSpec
-    from pytest_k8sha.rules.tenancy.resource_usage.usage import Thresholds
-    from pytest_k8sha.rules.tenancy.tenant import Tenant
+    from pytest_k8sha.models.tenants.resource_usage.usage import Thresholds
+    from pytest_k8sha.models.tenants.tenant import Tenant
 
 
 @click.group("tenants")
@@ -78,9 +78,9 @@ def usage(
     from fractions import Fraction
 
     from pytest_k8sha.clusters.providers.registry import Registry
-    from pytest_k8sha.rules.tenancy.models.registry import Models
-    from pytest_k8sha.rules.tenancy.resource_usage import prices as price_files
-    from pytest_k8sha.rules.tenancy.resource_usage.usage import Thresholds
+    from pytest_k8sha.models.tenants.resource_usage import prices as price_files
+    from pytest_k8sha.models.tenants.resource_usage.usage import Thresholds
+    from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 
     if as_csv and as_json:
         raise UsageError("--csv and --json are mutually exclusive")
@@ -108,7 +108,7 @@ def collect(
 ) -> tuple[list[dict[str, Any]], list[dict[str, Any]]]:
     """Returns the quota rows and the cost rows, each with its cluster. Raises `UsageError` if there is no tenant or no
     cluster, and passes on request errors."""
-    from pytest_k8sha.rules.tenancy.resource_usage import usage as using
+    from pytest_k8sha.models.tenants.resource_usage import usage as using
 
     rows: list[dict[str, Any]] = []
     costs: list[dict[str, Any]] = []
@@ -168,8 +168,8 @@ def reach(
     evaluated, else 0.
     """
     from pytest_k8sha.clusters.providers.registry import Registry
-    from pytest_k8sha.rules.tenancy.models.registry import Models
-    from pytest_k8sha.rules.tenancy.network import tenant_connections
+    from pytest_k8sha.models.network import tenant_connections
+    from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 
     registry = Registry()
     spec = options.read_fleet(cluster, fleet, registry)

@@ -14,7 +14,7 @@ from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.core.settings import Settings
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.tenancy.discovery.proposal import Missed, Proposal
+    from pytest_k8sha.models.tenants.discovery.proposal import Missed, Proposal
 
 
 @click.command("find")
@@ -38,8 +38,8 @@ def find(
     and groups that are bound in them; comments give the reasons. It only reads the cluster. With
     `--mapping`, the exit code is 1 when the file omits a namespace or lists one that does not exist, else 0.
     """
-    from pytest_k8sha.rules.tenancy.discovery import mapping as mapping_files
-    from pytest_k8sha.rules.tenancy.discovery import proposal as proposals
+    from pytest_k8sha.models.tenants.discovery import mapping as mapping_files
+    from pytest_k8sha.models.tenants.discovery import proposal as proposals
 
     file = mapping_files.read_file(mapping) if mapping else None
     name, proposal = _read(cluster, fleet, label)
@@ -72,7 +72,7 @@ def _read(clusters: tuple[str, ...], fleet: Path | None, label: str) -> tuple[st
     from pytest_k8sha.cli.existing_clusters import opened
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.core import temporary
-    from pytest_k8sha.rules.tenancy.discovery import proposal as proposals
+    from pytest_k8sha.models.tenants.discovery import proposal as proposals
 
     if not clusters and fleet is None:
         raise UsageError(
@@ -97,7 +97,7 @@ def _read(clusters: tuple[str, ...], fleet: Path | None, label: str) -> tuple[st
 
 def _show(proposal: Proposal, missed: Sequence[Missed], absent: Sequence[str], path: str) -> None:
     """Prints the differences as a table, and the entries for tenants that are missing from the file."""
-    from pytest_k8sha.rules.tenancy.discovery.proposal import entry_lines
+    from pytest_k8sha.models.tenants.discovery.proposal import entry_lines
 
     if not (missed or absent):
         console.say(f"{path} names each namespace of the cluster's tenants")

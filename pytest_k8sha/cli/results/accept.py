@@ -14,15 +14,15 @@ from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.results import recorded_run
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.text import one_line
-from pytest_k8sha.reports import chart_versions
-from pytest_k8sha.reports.labels import listed, plural
+from pytest_k8sha.results import chart_versions
+from pytest_k8sha.results.labels import listed, plural
 
 if TYPE_CHECKING:
-    from pytest_k8sha.reports.exceptions import Rule
-    from pytest_k8sha.reports.exceptions.accept_all import Unacceptable
-    from pytest_k8sha.reports.findings import Offender
-    from pytest_k8sha.reports.model import ReportModel
-    from pytest_k8sha.reports.problems import Problem
+    from pytest_k8sha.results.exceptions import Rule
+    from pytest_k8sha.results.exceptions.accept_all import Unacceptable
+    from pytest_k8sha.results.findings import Offender
+    from pytest_k8sha.results.model import ReportModel
+    from pytest_k8sha.results.problems import Problem
 
 LISTED = 200
 """The most finding ids that an error message lists."""
@@ -109,12 +109,12 @@ def accept(
     """
     from pytest_k8sha.cli.results import damaged_records
     from pytest_k8sha.core.safety.hash_chain import files
-    from pytest_k8sha.reports import load
-    from pytest_k8sha.reports.exceptions import apply, rule_for
-    from pytest_k8sha.reports.exceptions.exceptions_file import add
-    from pytest_k8sha.reports.findings import all_inconclusive_subjects, offenders
-    from pytest_k8sha.reports.lint.problems import for_manifests
-    from pytest_k8sha.reports.ownership import teams
+    from pytest_k8sha.lint.results.problems import for_manifests
+    from pytest_k8sha.results import load
+    from pytest_k8sha.results.exceptions import apply, rule_for
+    from pytest_k8sha.results.exceptions.exceptions_file import add
+    from pytest_k8sha.results.findings import all_inconclusive_subjects, offenders
+    from pytest_k8sha.results.ownership import teams
 
     if ((all_namespaces or manifests) and team) or (all_namespaces and namespace):
         raise UsageError(
@@ -182,9 +182,9 @@ def _accept_all(
     model: ReportModel, path: Path, terms: dict[str, Any], *, is_lint: bool, as_json: bool
 ) -> None:
     """Writes the exceptions for all that is open, and prints what they accept and what still fails."""
-    from pytest_k8sha.reports.exceptions import accept_all, apply, read
-    from pytest_k8sha.reports.exceptions.exceptions_file import add
-    from pytest_k8sha.reports.lint.problems import for_manifests
+    from pytest_k8sha.lint.results.problems import for_manifests
+    from pytest_k8sha.results.exceptions import accept_all, apply, read
+    from pytest_k8sha.results.exceptions.exceptions_file import add
 
     counts = _open_counts(model)
     rules = accept_all.rules(model, **terms)
@@ -224,8 +224,8 @@ def _accept_all(
 
 def _open_counts(model: ReportModel) -> str:
     """Counts what ``--all`` accepts, such as ``3 problems, 1 suggestion, 0 inconclusive subjects``."""
-    from pytest_k8sha.reports.exceptions import accept_all
-    from pytest_k8sha.reports.problems.combining import combine_problems
+    from pytest_k8sha.results.exceptions import accept_all
+    from pytest_k8sha.results.problems.combining import combine_problems
 
     problems = combine_problems(accept_all.open_problems(model), model)
     suggestions = sum(problem.suggestion for problem in problems)
@@ -241,7 +241,7 @@ def _open_counts(model: ReportModel) -> str:
 def _unacceptable_lines(left: Sequence[Unacceptable]) -> Iterator[str]:
     """Yields a line for each reason why something cannot be accepted, with its checks."""
     from pytest_k8sha.core.grouping import grouped
-    from pytest_k8sha.reports.screen import cut
+    from pytest_k8sha.results.screen import cut
 
     by_reason = grouped(((item.cluster, item.reason, item.remedy), item.check) for item in left)
     for (cluster, reason, remedy), checks in by_reason.items():
@@ -256,8 +256,8 @@ def _linted(paths: Sequence[Path], namespaces: Sequence[str]) -> ReportModel:
     A single namespace is also that of the objects without one, as for ``k8sha lint``.
     """
     from pytest_k8sha.cli.checks.lint import run_linter
-    from pytest_k8sha.reports.lint.problems import report_of
-    from pytest_k8sha.reports.ownership.selection import Selection
+    from pytest_k8sha.lint.results.problems import report_of
+    from pytest_k8sha.results.ownership.selection import Selection
 
     model, _ = report_of(run_linter(paths, namespaces[0] if len(namespaces) == 1 else "").findings)
     return replace(model, selection=Selection.of((), namespaces))
@@ -265,7 +265,7 @@ def _linted(paths: Sequence[Path], namespaces: Sequence[str]) -> ReportModel:
 
 def _finding(reference: str, model: ReportModel) -> Offender | None:
     """Returns the finding with this id, or the only finding of this check. Raises `UsageError`."""
-    from pytest_k8sha.reports.findings import all_inconclusive_subjects, identify, index, offenders
+    from pytest_k8sha.results.findings import all_inconclusive_subjects, identify, index, offenders
 
     matching = index(
         o
@@ -303,9 +303,9 @@ def _for_problems(
 ) -> list[Rule]:
     """Returns the exceptions for a problem or cause. Existing ones are renewed only if everything is accepted already,
     so that they keep their reasons."""
-    from pytest_k8sha.reports.exceptions import rule_for, rule_for_problems
-    from pytest_k8sha.reports.problems import problems
-    from pytest_k8sha.reports.problems.problem_lookup import matching, unknown
+    from pytest_k8sha.results.exceptions import rule_for, rule_for_problems
+    from pytest_k8sha.results.problems import problems
+    from pytest_k8sha.results.problems.problem_lookup import matching, unknown
 
     everything = problems(model)
     selection = model.selection
@@ -360,8 +360,8 @@ def _by_object(problems: Iterable[Problem], model: ReportModel) -> Iterator[Prob
 
 def _list(findings: list[Offender], *, as_json: bool) -> None:
     """Prints the findings with their ids, the most severe first."""
-    from pytest_k8sha.reports.findings import index
-    from pytest_k8sha.reports.model import severity_rank
+    from pytest_k8sha.results.findings import index
+    from pytest_k8sha.results.model import severity_rank
 
     findings = sorted(
         index(findings).values(), key=lambda o: (-severity_rank(o.severity), o.check, o.cluster)
@@ -378,7 +378,7 @@ def _list(findings: list[Offender], *, as_json: bool) -> None:
 
 
 def _text(offender: Offender) -> str:
-    from pytest_k8sha.reports.findings import INCONCLUSIVE
+    from pytest_k8sha.results.findings import INCONCLUSIVE
 
     check = f"{offender.check} is inconclusive" if offender.code == INCONCLUSIVE else offender.check
     text = f"{check} on {offender.cluster or 'no cluster'}: {offender.subject}: {offender.seen}"

@@ -10,17 +10,17 @@ import click
 
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.results import recorded_run
+from pytest_k8sha.core.catalogue import index_file
+from pytest_k8sha.core.catalogue.check_index import installed_checks
+from pytest_k8sha.core.catalogue.declaration import Catalogue
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.registry import has_third_party_systems
-from pytest_k8sha.reports import searches
-from pytest_k8sha.reports.fixes import fix_plan, fix_text
-from pytest_k8sha.reports.model import ReportModel
-from pytest_k8sha.reports.problems import Problem, problem_lookup, problems
-from pytest_k8sha.reports.problems.cause_table import cause_table
-from pytest_k8sha.reports.screen import wrap
-from pytest_k8sha.rules import index_file
-from pytest_k8sha.rules.catalogue import Catalogue
-from pytest_k8sha.rules.check_index import installed_checks
+from pytest_k8sha.results import searches
+from pytest_k8sha.results.fixes import fix_plan, fix_text
+from pytest_k8sha.results.model import ReportModel
+from pytest_k8sha.results.problems import Problem, problem_lookup, problems
+from pytest_k8sha.results.problems.cause_table import cause_table
+from pytest_k8sha.results.screen import wrap
 
 SHOWN = 20
 """The most problems that are described in full."""
@@ -80,7 +80,7 @@ def explain(
     names = [check] if check else _checks_of_cause(reference, matches)
     described = [checks[name] for name in names if name in checks]
     if as_json:
-        from pytest_k8sha.reports.formats import json_export
+        from pytest_k8sha.results.formats import json_export
 
         console.dump({"checks": described, **json_export.problems_as_json(matches, model)})
         return
@@ -143,7 +143,7 @@ def _catalogue(paths: Sequence[Path]) -> dict[str, dict[str, Any]]:
     if not has_third_party_systems():
         return index_file.read()["lint_rules"] | checks
 
-    from pytest_k8sha.rules.lint import reference
+    from pytest_k8sha.lint import reference
 
     return reference.descriptions() | checks
 

@@ -16,12 +16,12 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import one_line
-from pytest_k8sha.reports.fixes.fix_text import replay_line, unresolved
-from pytest_k8sha.reports.labels import plural
-from pytest_k8sha.reports.model import ReportModel, Result, severity_rank
-from pytest_k8sha.reports.not_checked import gaps
-from pytest_k8sha.reports.problems import Problem, problem_lookup, problems
-from pytest_k8sha.reports.screen import cut, wrap
+from pytest_k8sha.results.fixes.fix_text import replay_line, unresolved
+from pytest_k8sha.results.labels import plural
+from pytest_k8sha.results.model import ReportModel, Result, severity_rank
+from pytest_k8sha.results.not_checked import gaps
+from pytest_k8sha.results.problems import Problem, problem_lookup, problems
+from pytest_k8sha.results.screen import cut, wrap
 
 SEVERITIES = ("critical", "high", "medium", "low")
 CONSEQUENCES = ("broken", "exposed", "maintenance", "loss", "dependency", "hygiene")
@@ -145,7 +145,7 @@ def findings(
     shown = [problem for problem in matches if accepted or not problem.accepted]
     hidden = {"filtered": len(everything) - len(matches), "accepted": len(matches) - len(shown)}
     if as_json:
-        from pytest_k8sha.reports.formats import json_export
+        from pytest_k8sha.results.formats import json_export
 
         document = json_export.problems_as_json(shown, model)
         console.dump({**document, "hidden": hidden, **_gaps_as_json(model)})

@@ -13,10 +13,10 @@ from pytest_k8sha.cli.results import recorded_run
 from pytest_k8sha.core.errors import UsageError, write_errors
 
 if TYPE_CHECKING:
-    from pytest_k8sha.reports.fixes.fix_plan import FixStep, Plan
-    from pytest_k8sha.reports.fixes.fix_sources import SourceFolder
-    from pytest_k8sha.reports.model import ReportModel
-    from pytest_k8sha.reports.problems import Problem
+    from pytest_k8sha.results.fixes.fix_plan import FixStep, Plan
+    from pytest_k8sha.results.fixes.fix_sources import SourceFolder
+    from pytest_k8sha.results.model import ReportModel
+    from pytest_k8sha.results.problems import Problem
 
 
 _EPILOG = """
@@ -94,8 +94,8 @@ def fix(
     its command is commented out. Problems that need a decision are listed with their remedies.
     """
     from pytest_k8sha.core import commands
-    from pytest_k8sha.reports.fixes import fix_plan, fix_sources
-    from pytest_k8sha.reports.labels import plural
+    from pytest_k8sha.results.fixes import fix_plan, fix_sources
+    from pytest_k8sha.results.labels import plural
 
     model, arguments = recorded_run.read(records, exceptions, team, namespace)
     clusters = options.split(cluster)
@@ -138,7 +138,7 @@ def fix(
 
 def _select(references: Sequence[str], model: ReportModel) -> list[Problem]:
     """Returns the problems that the references name, or all, most urgent first. Raises `UsageError`."""
-    from pytest_k8sha.reports.problems import problem_lookup, problems
+    from pytest_k8sha.results.problems import problem_lookup, problems
 
     everything = problems(model)
     ids: set[str] = set()
@@ -165,7 +165,7 @@ def _without_suggestions(
     A check, whether it is a reference or was run by id, asks for all of its suggestions. A cause asks for them only if
     it has no problem, because the entry of its problems has the name of the cause.
     """
-    from pytest_k8sha.reports.problems import problem_lookup
+    from pytest_k8sha.results.problems import problem_lookup
 
     checks = problem_lookup.requested_checks(model) | {name.upper() for name in references}
     wanted = {p.id for p in problems if problem_lookup.is_listed(p, checks)}
@@ -183,7 +183,7 @@ def _write(plan: Plan, folders: Sequence[SourceFolder], out: Path) -> list[Path]
     Raises `UsageError` for a folder with other files, which could be taken for current fixes.
     """
     from pytest_k8sha.core import files
-    from pytest_k8sha.reports.fixes import fix_plan
+    from pytest_k8sha.results.fixes import fix_plan
 
     contents = {out / name: text for name, text in fix_plan.files(plan).items()}
     paths = list(contents)
@@ -206,7 +206,7 @@ def _write(plan: Plan, folders: Sequence[SourceFolder], out: Path) -> list[Path]
 
 def _summary(plan: Plan, accepted: int) -> str:
     """Returns the closing line, which counts the fixes and the problems without one."""
-    from pytest_k8sha.reports.labels import plural
+    from pytest_k8sha.results.labels import plural
 
     counts = [plural(len(plan.steps), "fix", "fixes"), f"{len(plan.decisions):,} without a patch"]
     if accepted:
@@ -234,7 +234,7 @@ def _written_lines(
 
 def _plan_lines(plan: Plan, notes: list[str]) -> Iterator[str]:
     """Yields the output without ``--out``: the patches, the problems without one, and the notes as comments."""
-    from pytest_k8sha.reports.fixes import fix_plan
+    from pytest_k8sha.results.fixes import fix_plan
 
     for step in plan.steps:
         yield from fix_plan.step_lines(step)
@@ -255,7 +255,7 @@ def _dump(
     plan: Plan, model: ReportModel, paths: Sequence[Path], folders: list[dict[str, Any]]
 ) -> None:
     """Prints the plan as JSON."""
-    from pytest_k8sha.reports.formats.json_export import problems_as_json
+    from pytest_k8sha.results.formats.json_export import problems_as_json
 
     steps = [_step_as_json(step) for step in plan.steps]
     decisions = problems_as_json(plan.decisions, model)["problems"]
@@ -273,7 +273,7 @@ def _folder_as_json(folder: SourceFolder, out: Path) -> dict[str, Any]:
 
 
 def _step_as_json(step: FixStep) -> dict[str, Any]:
-    from pytest_k8sha.reports.fixes import fix_text
+    from pytest_k8sha.results.fixes import fix_text
 
     partial = [problem.id for problem in step.problems if fix_text.unresolved(problem)]
     rehearsals = {problem.id: str(problem.rehearsal.verdict) for problem in step.problems}

@@ -14,7 +14,7 @@ from pytest_k8sha.core.errors import UsageError
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from pytest_k8sha.reports.model import ReportModel
+    from pytest_k8sha.results.model import ReportModel
 
 DEFAULT = Path("k8sha-out")
 
@@ -42,7 +42,7 @@ def read(
     Raises `UsageError` if there is no such record.
     """
     from pytest_k8sha.cli.results import damaged_records
-    from pytest_k8sha.reports import load
+    from pytest_k8sha.results import load
 
     if not records and not DEFAULT.exists():
         raise UsageError(
@@ -55,14 +55,14 @@ def read(
     exceptions_file = options.read_exceptions(exceptions)
     model = load(paths)
     if teams or namespaces:
-        from pytest_k8sha.reports.ownership.teams import select
+        from pytest_k8sha.results.ownership.teams import select
 
         # Whoever reads the record can see all of it. Only the output for a team is meant for somebody else.
         model = select(model, teams, namespaces, masks_failures=bool(teams))
 
     damaged_records.warn(model.digests)
     if exceptions_file:
-        from pytest_k8sha.reports.exceptions import apply
+        from pytest_k8sha.results.exceptions import apply
 
         path, rules = exceptions_file
         apply(model, rules, str(path))
@@ -87,7 +87,7 @@ def arguments(
     namespaces: Iterable[str] = (),
 ) -> str:
     """Returns the arguments that make another command see the same problems."""
-    from pytest_k8sha.reports.terminal import arguments_for
+    from pytest_k8sha.results.terminal import arguments_for
 
     values = {
         "--exceptions": str(exceptions or ""),
@@ -109,8 +109,8 @@ def check_clusters(names: Iterable[str], model: ReportModel) -> None:
 
 def caveats(model: ReportModel, command_arguments: str) -> list[str]:
     """Returns a few lines about what the run did not check, so that a short list is not taken for a good result."""
-    from pytest_k8sha.reports.screen import fit
-    from pytest_k8sha.reports.terminal import Overview
+    from pytest_k8sha.results.screen import fit
+    from pytest_k8sha.results.terminal import Overview
 
     lines = fit(list(Overview(model, arguments=command_arguments).caveats()), 10)
     if model.totals.judged:

@@ -15,7 +15,7 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.runtime import garbage_collection
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
+    from pytest_k8sha.drills.continuity.drill_record import DrillResult
 
 
 _EPILOG = """
@@ -97,12 +97,13 @@ def report(
     code is 0 when the report was written, whatever the verdicts. The record of a drill produces the drill's report.
     """
     from pytest_k8sha.cli.results import damaged_records
-    from pytest_k8sha.reports import as_json as data
-    from pytest_k8sha.reports import drill, html, load, make, screen, shared_values, terminal
-    from pytest_k8sha.reports.comparison.compare import compare
-    from pytest_k8sha.reports.exceptions import apply
-    from pytest_k8sha.reports.formats import exports, pdf
-    from pytest_k8sha.reports.ownership import teams
+    from pytest_k8sha.drills import report as drill
+    from pytest_k8sha.results import as_json as data
+    from pytest_k8sha.results import html, load, make, screen, shared_values, terminal
+    from pytest_k8sha.results.comparison.compare import compare
+    from pytest_k8sha.results.exceptions import apply
+    from pytest_k8sha.results.formats import exports, pdf
+    from pytest_k8sha.results.ownership import teams
 
     current_files = recorded_run.record_files(records)
     earlier_files = recorded_run.record_files(earlier)
@@ -192,9 +193,10 @@ def _drill_report(
 ) -> None:
     """Writes the report of a drill to ``out``, and prints its outcome. ``before`` has an earlier drill's records."""
     from pytest_k8sha.cli.results import damaged_records
-    from pytest_k8sha.reports import controls, drill, html
-    from pytest_k8sha.reports.comparison import drill_changes
-    from pytest_k8sha.reports.formats import pdf
+    from pytest_k8sha.drills import controls, drill_changes
+    from pytest_k8sha.drills import report as drill
+    from pytest_k8sha.results import html
+    from pytest_k8sha.results.formats import pdf
 
     earlier = drill.load(before)
     if before and earlier is None:

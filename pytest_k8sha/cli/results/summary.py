@@ -19,7 +19,7 @@ def summary(junit: Path) -> None:
     `pytest --junitxml JUNIT.XML` writes that file. If its folder has the record of the run, the problems to fix come
     first, and the output of the tests is folded. The exit code is 0 whatever the results.
     """
-    from pytest_k8sha.reports.formats import junit as results
+    from pytest_k8sha.results.formats import junit as results
 
     text = results.markdown(results.read(junit), finished=results.has_finished(junit))
     heading, _, tests = text.rstrip().partition("\n")
@@ -37,12 +37,12 @@ def summary(junit: Path) -> None:
 
 def _overview(folder: Path) -> list[str]:
     """Returns the result of the run in a folder as Markdown, or nothing if it has no results that can be read."""
-    from pytest_k8sha.reports import load
-    from pytest_k8sha.reports.exceptions import apply
-    from pytest_k8sha.reports.formats.junit import code_block
-    from pytest_k8sha.reports.recovery import text as recovery_text
-    from pytest_k8sha.reports.recovery.table import recovery_table
-    from pytest_k8sha.reports.terminal import Overview, arguments_for
+    from pytest_k8sha.results import load
+    from pytest_k8sha.results.exceptions import apply
+    from pytest_k8sha.results.formats.junit import code_block
+    from pytest_k8sha.results.recovery import text as recovery_text
+    from pytest_k8sha.results.recovery.table import recovery_table
+    from pytest_k8sha.results.terminal import Overview, arguments_for
 
     records = sorted(folder.glob("record*.jsonl"))
     if not records:

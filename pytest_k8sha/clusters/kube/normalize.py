@@ -136,7 +136,7 @@ def built_in(obj: Mapping[str, Any]) -> str:
 
 def skipped(obj: Mapping[str, Any]) -> str:
     """Returns why this object is never restored; empty if it is restored. The rule for Endpoints also needs the
-    Service: see `pytest_k8sha.disaster_recovery.backup.manifests.backup.without_computed_endpoints`."""
+    Service: see `pytest_k8sha.experiments.backups.manifests.backup.without_computed_endpoints`."""
     kind = str(obj.get("kind", ""))
     meta = obj.get("metadata") or {}
     name = str(meta.get("name", ""))

@@ -19,7 +19,7 @@ __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
 
 class _Injector(Protocol):
-    """`pytest_k8sha.faults.service_tests.faults.WorkloadFaults`."""
+    """`pytest_k8sha.experiments.faults.blocks.faults.WorkloadFaults`."""
 
     is_block_empty: bool
 

@@ -103,7 +103,7 @@ class TrafficSpec:
 
 
 class FaultInjector(Protocol):
-    """`pytest_k8sha.faults.service_tests.faults.WorkloadFaults`."""
+    """`pytest_k8sha.experiments.faults.blocks.faults.WorkloadFaults`."""
 
     def kill(self, workload: Object, container: str) -> str: ...
     def drain(self, workload: Object, timeout: float) -> str: ...

@@ -12,7 +12,7 @@ What a pod declares
 What a pod requests, and whether that is allowed
     `pod_resources`, `limit_ranges`, `pod_quotas`, `quota_scopes`
 Where a pod may run, and when it leaves a lost node
-    `taints` (with tolerations), `node_affinity`, `node_status`. `rules.workloads.scheduler` combines these
+    `taints` (with tolerations), `node_affinity`, `node_status`. `models.scheduler` combines these
 The pods of a workload
     `pod_status`, `rollouts`, `disruption_budgets`, `autoscalers`
 What a Service, a claim or an Ingress uses

@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError
-from pytest_k8sha.disaster_recovery.continuity.drill_record import Cause
-from pytest_k8sha.disaster_recovery.databases.engine import Status
-from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
+from pytest_k8sha.drills.continuity.drill_record import Cause
+from pytest_k8sha.experiments.databases.engine import Status
+from pytest_k8sha.experiments.databases.pod_database import PodDatabase
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.databases.operators import Database
     from pytest_k8sha.drills.environment import Environment
+    from pytest_k8sha.experiments.databases.operators import Database
 
 MAX_AGE = 15.0
 """Seconds for which a result describes the present. A diagnosis is repeated at least every 10 seconds."""
@@ -39,7 +39,7 @@ def no_primary(database: Database, members: Mapping[str, Status | str]) -> Cause
 
 @dataclass
 class Result:
-    """The result of one search, in the terms of `pytest_k8sha.disaster_recovery.continuity.drill_record.Diagnosis`."""
+    """The result of one search, in the terms of `pytest_k8sha.drills.continuity.drill_record.Diagnosis`."""
 
     causes: list[Cause] = field(default_factory=list)
     searched: list[str] = field(default_factory=list)

@@ -14,14 +14,14 @@ from pytest_k8sha.core.kubernetes.timestamps import format_timestamp
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.safety.secret_masks import Masks
 from pytest_k8sha.core.text import one_line
-from pytest_k8sha.disaster_recovery.continuity.drill_record import Cause, Diagnosis
+from pytest_k8sha.drills.continuity.drill_record import Cause, Diagnosis
 from pytest_k8sha.drills.database_ledger import DatabaseStore
 from pytest_k8sha.drills.outage_causes import workload_causes
 from pytest_k8sha.drills.outage_causes.database_causes import no_primary
 from pytest_k8sha.drills.outage_causes.workload_causes import Namespace, Nodes
 from pytest_k8sha.drills.spec import walk
-from pytest_k8sha.faults.chaos.preflight import quorum
-from pytest_k8sha.rules.tenancy.failure_state.object_reader import OBJECTS, Reader
+from pytest_k8sha.experiments.faults.preflight import quorum
+from pytest_k8sha.models.diagnosis.failure_state.object_reader import OBJECTS, Reader
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.continuity.drill_record import Diagnosis
+from pytest_k8sha.drills.continuity.drill_record import Diagnosis
 from pytest_k8sha.drills.outage_causes.diagnosis import diagnose
-from pytest_k8sha.faults.probes.polling import Poller
-from pytest_k8sha.faults.probes.sample import RequestOutcome
+from pytest_k8sha.experiments.probes.polling import Poller
+from pytest_k8sha.experiments.probes.sample import RequestOutcome
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.context import Context

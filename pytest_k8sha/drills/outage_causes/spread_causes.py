@@ -9,9 +9,9 @@ from pytest_k8sha.core.kubernetes import node_affinity, taints
 from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, labels_of, name_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.selectors import selects
-from pytest_k8sha.rules.workloads.model import Workload
-from pytest_k8sha.rules.workloads.scheduler.pod_filters import TermFilter
-from pytest_k8sha.rules.workloads.scheduler.spread_terms import Term, terms_of
+from pytest_k8sha.models.scheduler.pod_filters import TermFilter
+from pytest_k8sha.models.scheduler.spread_terms import Term, terms_of
+from pytest_k8sha.models.workloads.model import Workload
 
 
 class Explanation(NamedTuple):

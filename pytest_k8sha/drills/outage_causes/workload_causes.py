@@ -29,7 +29,7 @@ from pytest_k8sha.core.kubernetes.pod_status import (
 from pytest_k8sha.core.kubernetes.taints import seconds_until_eviction
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.core.text import listed
-from pytest_k8sha.disaster_recovery.continuity.drill_record import Cause
+from pytest_k8sha.drills.continuity.drill_record import Cause
 from pytest_k8sha.drills.outage_causes import spread_causes
 
 _KUBELET_MESSAGES = IMAGE_ERRORS | {"CreateContainerConfigError"}

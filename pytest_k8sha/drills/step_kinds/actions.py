@@ -14,14 +14,14 @@ from pytest_k8sha.core.durations import text_of
 from pytest_k8sha.core.errors import ProgramFailed, WaitTimeout
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.runtime import processes
-from pytest_k8sha.disaster_recovery.failover.mechanisms.base import SwitchRefused
 from pytest_k8sha.drills import command_masks
 from pytest_k8sha.drills.context import Context, StepOutcome
 from pytest_k8sha.drills.spec import Condition, DrillStep, Location
-from pytest_k8sha.faults.probes.outage import Fault
+from pytest_k8sha.experiments.failover.mechanisms.base import SwitchRefused
+from pytest_k8sha.experiments.probes.outage import Fault
 
 if TYPE_CHECKING:
-    from pytest_k8sha.faults.probes.steady_query import SteadyQuery
+    from pytest_k8sha.experiments.probes.steady_query import SteadyQuery
 
 
 def apply(context: Context, step: DrillStep, location: Location) -> StepOutcome:

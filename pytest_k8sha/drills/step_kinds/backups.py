@@ -14,15 +14,15 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.registry import ExtensionPoint
-from pytest_k8sha.disaster_recovery.backup.manifests import backup as manifests
-from pytest_k8sha.disaster_recovery.backup.manifests import completeness, selection, verification
-from pytest_k8sha.disaster_recovery.backup.manifests.restore import Exemptions, is_restorable
-from pytest_k8sha.disaster_recovery.backup.manifests.restore import restore as restore_manifests
 from pytest_k8sha.drills.context import Context, StepOutcome
 from pytest_k8sha.drills.monitor import UNKNOWN
 from pytest_k8sha.drills.step_kinds.restore_outcome import with_findings
-from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.faults.probes.outage import Fault
+from pytest_k8sha.experiments.backups.manifests import backup as manifests
+from pytest_k8sha.experiments.backups.manifests import completeness, selection, verification
+from pytest_k8sha.experiments.backups.manifests.restore import Exemptions, is_restorable
+from pytest_k8sha.experiments.backups.manifests.restore import restore as restore_manifests
+from pytest_k8sha.experiments.probes.interval import Interval
+from pytest_k8sha.experiments.probes.outage import Fault
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

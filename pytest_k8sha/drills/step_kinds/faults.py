@@ -11,13 +11,13 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.drills.context import Context, StepOutcome
 from pytest_k8sha.drills.spec import DrillStep, Location, SiteLoss, step_id
-from pytest_k8sha.faults.chaos.engine import Observation, Plan
-from pytest_k8sha.faults.chaos.engines.registry import engine_for
-from pytest_k8sha.faults.chaos.experiment import Blocked, Experiment, Phase
-from pytest_k8sha.faults.probes.outage import Fault
+from pytest_k8sha.experiments.faults.engine import Observation, Plan
+from pytest_k8sha.experiments.faults.engines.registry import engine_for
+from pytest_k8sha.experiments.faults.experiment import Blocked, Experiment, Phase
+from pytest_k8sha.experiments.probes.outage import Fault
 
 if TYPE_CHECKING:
-    from pytest_k8sha.faults.chaos.lock import ClusterLock
+    from pytest_k8sha.experiments.faults.lock import ClusterLock
 
 PROVE_WITHIN = 60.0
 """Seconds within which a fault injected by a command or a person must cause a failed request."""
@@ -73,7 +73,7 @@ class ExperimentStep:
 
     def _build(self, lock: ClusterLock) -> Experiment:
         if isinstance(self._step.experiment, SiteLoss):
-            from pytest_k8sha.disaster_recovery.failover.scenarios import cluster_faults
+            from pytest_k8sha.experiments.failover.scenarios import cluster_faults
 
             part = getattr(cluster_faults, self._step.experiment.lose.upper())
             loss: Experiment = self._context.environment.failover.experiment(

@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.durations import text_of
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillFinding
 from pytest_k8sha.drills.checkpoint import ManualAnswer, Question, is_same_answer
 from pytest_k8sha.drills.context import Context, StepOutcome
+from pytest_k8sha.drills.continuity.drill_record import DrillFinding
 
 if TYPE_CHECKING:
     from datetime import datetime

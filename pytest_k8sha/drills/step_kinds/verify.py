@@ -1,5 +1,5 @@
 """Implements the verify step: runs pytest as a child process that joins the drill's run
-(`pytest_k8sha.plugin.drill_step`)."""
+(`pytest_k8sha.drills.plugin.drill_step`)."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ from pytest_k8sha.core.runtime.pytest_command import (
 )
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.drills.context import Context, StepOutcome
-from pytest_k8sha.rules.judge import Judge
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.spec import DrillStep
@@ -78,7 +78,7 @@ def _copy_results(record: Path, context: Context) -> None:
 
 
 def _judge_tests(outcomes: Path) -> Judge:
-    """Returns a judge with a finding for each line that `plugin.drill_step` wrote."""
+    """Returns a judge with a finding for each line that `drills.plugin.drill_step` wrote."""
     judge = Judge()
     if not outcomes.exists():
         return judge
@@ -129,5 +129,8 @@ def _command(context: Context, step: DrillStep, references: list[str], folder: P
     tests = [renamed_tests.current_argument(node, drill.path.parent, suites) for node in nodes]
     arguments += commands.argv("{}", tests)
     return pytest_command(
-        arguments, plugins=["pytest_k8sha.plugin.drill_step"], suites_ini=ini, rootdir=rootdir
+        arguments,
+        plugins=["pytest_k8sha.drills.plugin.drill_step"],
+        suites_ini=ini,
+        rootdir=rootdir,
     )

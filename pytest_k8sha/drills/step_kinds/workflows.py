@@ -137,8 +137,8 @@ def judge(
 @contextmanager
 def receiver(cluster: Cluster) -> Iterator[tuple[str, Callable[[], bool]]]:
     """Runs a pod that logs HTTP requests. Yields a URL of it, and a function that tells whether it was requested."""
-    from pytest_k8sha.rules.tenancy import escape_pods
-    from pytest_k8sha.rules.tenancy.network.probing import probe_pods
+    from pytest_k8sha.experiments import tenant_pods as escape_pods
+    from pytest_k8sha.experiments.connections.probing import probe_pods
 
     missing = cluster.capabilities.missing(["nodes:real"])
     if missing:

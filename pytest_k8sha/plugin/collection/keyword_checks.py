@@ -8,10 +8,10 @@ from difflib import get_close_matches
 
 import pytest
 
+from pytest_k8sha.core.catalogue.system_checks import built_in_nodes
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.plugin.collection.marker_checks import warn
 from pytest_k8sha.plugin.item_state import case_of
-from pytest_k8sha.rules.system_checks import built_in_nodes
 
 # Matches "TEN-NTE", "TNE-NET-001" and "ten-nte", but not the name of a cluster, such as "dev-east".
 _LIKE_AN_ID = re.compile(r"(?:[A-Z]{3}-[A-Z]+|(?i:(?:TEN|AVL|FLT|RST)-[A-Z]+))(?:-\d+)?")

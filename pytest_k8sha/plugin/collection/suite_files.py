@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
+from pytest_k8sha.core.catalogue.declaration import run_order
+from pytest_k8sha.core.catalogue.system_checks import built_in_nodes
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.plugin.collection.bundled_suites import suite_of
-from pytest_k8sha.rules.catalogue import run_order
-from pytest_k8sha.rules.system_checks import built_in_nodes
 
 # Matches "TEN-ACC-001" and "TEN-ACC".
 _ID_OR_GROUP = re.compile(r"(?:TEN|AVL|FLT|RST)-[A-Z]{3}(?:-\d{3})?", re.IGNORECASE)

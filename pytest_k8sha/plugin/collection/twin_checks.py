@@ -1,4 +1,4 @@
-"""Applies the rules of `pytest_k8sha.suites.twin` to the bundled checks that run on a copy of a cluster.
+"""Applies the rules of `pytest_k8sha.plugin.twins` to the bundled checks that run on a copy of a cluster.
 
 A copy has the objects of its source, but runs no pods. So only some checks may run on it, their findings are revised
 afterwards, and their results are marked in the record.
@@ -15,13 +15,13 @@ import pytest
 from pytest_k8sha.core.errors import K8shaError, NotEvaluated
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.plugin.item_state import Case, case_of
-from pytest_k8sha.suites.twin import allowed_checks
+from pytest_k8sha.plugin.twins import allowed_checks
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.plugin.session import Session
-    from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.suites.twin.evaluation import Evaluation
+    from pytest_k8sha.plugin.twins.evaluation import Evaluation
 
 IS_TWIN = "is_twin"
 """The key of a cluster's line that says that its context points to a copy."""
@@ -85,7 +85,7 @@ def start(session: Session, names: Iterable[str], check: str, judge: Judge) -> E
         )
         raise NotEvaluated(problem, remedy="use tenants=existing:FILE, or omit tenants")
 
-    from pytest_k8sha.suites.twin.evaluation import Evaluation
+    from pytest_k8sha.plugin.twins.evaluation import Evaluation
 
     evaluation = Evaluation(session.cluster(name), check, judge)
     evaluation.start()
@@ -112,7 +112,7 @@ def set_up(session: Session, case: Case) -> None:
 
 def _refuse_uncopied_lists(cluster: Cluster, item: pytest.Item) -> None:
     from pytest_k8sha.clusters.providers.twin.provider import about
-    from pytest_k8sha.suites.twin.uncopied_lists import UncopiedLists
+    from pytest_k8sha.plugin.twins.uncopied_lists import UncopiedLists
 
     cluster.guard.observer = UncopiedLists(cluster.client.who, about(cluster.state).unread)
     item.stash.setdefault(_OBSERVED, []).append(cluster)

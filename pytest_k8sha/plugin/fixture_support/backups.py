@@ -13,15 +13,15 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.assertions import blocks
 from pytest_k8sha.core.errors import ImpactRefused, Inconclusive, K8shaError, UsageError
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted
+from pytest_k8sha.core.verdicts.judge import add_table_rows
 from pytest_k8sha.plugin.item_state import judge_of
-from pytest_k8sha.rules.judge import add_table_rows
 
 if TYPE_CHECKING:
     import pytest
 
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.disaster_recovery.backup.namespaces.method import SavedNamespace
+    from pytest_k8sha.experiments.backups.namespaces.method import SavedNamespace
     from pytest_k8sha.plugin.session import Session
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
@@ -102,7 +102,7 @@ class ClusterBackups:
     backups: OpenBackups
 
     def backup(self, namespace: str, method: str, timeout: float) -> NamespaceBackup:
-        from pytest_k8sha.disaster_recovery.backup.namespaces.backup import back_up
+        from pytest_k8sha.experiments.backups.namespaces.backup import back_up
 
         cluster = self.cluster
         namespace = namespace or cluster.namespace
@@ -142,7 +142,7 @@ class ClusterBackups:
 
     def _has_original(self, saved: SavedNamespace) -> bool:
         """Whether the namespace of a backup still has the objects that were saved."""
-        from pytest_k8sha.disaster_recovery.backup.namespaces.content import list_objects
+        from pytest_k8sha.experiments.backups.namespaces.content import list_objects
 
         content = saved.content
         try:
@@ -162,7 +162,7 @@ class ClusterBackups:
         isolated: bool,
         allow_kinds: Sequence[str],
     ) -> str:
-        from pytest_k8sha.disaster_recovery.backup.namespaces.restore import restore
+        from pytest_k8sha.experiments.backups.namespaces.restore import restore
 
         cluster = self.cluster
         opened = self.backups.find(backup)
@@ -234,14 +234,14 @@ class ClusterBackups:
             )
 
     def fill(self, pod: Object, path: str, container: str, size: str | int) -> str:
-        from pytest_k8sha.disaster_recovery.backup.volumes.pod_directory import PodDirectory
+        from pytest_k8sha.experiments.backups.volumes.pod_directory import PodDirectory
 
         directory = PodDirectory(self.cluster, pod, path, container)
         directory.fill(size)
         return directory.checksum()
 
     def checksum(self, pod: Object, path: str, container: str) -> str:
-        from pytest_k8sha.disaster_recovery.backup.volumes.pod_directory import PodDirectory
+        from pytest_k8sha.experiments.backups.volumes.pod_directory import PodDirectory
 
         return PodDirectory(self.cluster, pod, path, container).checksum()
 

@@ -7,15 +7,15 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.faults.chaos import files
-from pytest_k8sha.faults.chaos.abort import Abort
-from pytest_k8sha.faults.chaos.lint.linter import ANY_NAMESPACE
-from pytest_k8sha.faults.chaos.variables import filled_texts
-from pytest_k8sha.faults.probes.objective import Objective
+from pytest_k8sha.experiments.faults import files
+from pytest_k8sha.experiments.faults.abort import Abort
+from pytest_k8sha.experiments.faults.variables import filled_texts
+from pytest_k8sha.experiments.probes.objective import Objective
+from pytest_k8sha.lint.chaos.linter import ANY_NAMESPACE
 from pytest_k8sha.plugin.item_state import has_chaos_marker
 
 if TYPE_CHECKING:
-    from pytest_k8sha.faults.chaos.spec import ExperimentSpec
+    from pytest_k8sha.experiments.faults.spec import ExperimentSpec
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
 

@@ -17,18 +17,18 @@ import pytest
 from pytest_k8sha.core.assertions.blocks import must_enter
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
 from pytest_k8sha.core.text import listed
-from pytest_k8sha.faults.chaos import files
-from pytest_k8sha.faults.chaos.experiment import require_ceiling
-from pytest_k8sha.faults.chaos.namespaces import target_namespaces
-from pytest_k8sha.faults.chaos.preflight import NoTargets
-from pytest_k8sha.faults.chaos.runner import Trial, compared, control
-from pytest_k8sha.faults.chaos.spec import ExperimentSpec, OpenEndedSpec
-from pytest_k8sha.faults.chaos.variables import filled_texts
-from pytest_k8sha.faults.probes.availability import Probe
-from pytest_k8sha.faults.probes.fault_events import announced, observers
-from pytest_k8sha.faults.probes.objective import Objective
-from pytest_k8sha.faults.service_tests.experiment_scope import ExperimentScope
-from pytest_k8sha.faults.service_tests.users import MeasuredUsers
+from pytest_k8sha.experiments.faults import files
+from pytest_k8sha.experiments.faults.blocks.experiment_scope import ExperimentScope
+from pytest_k8sha.experiments.faults.experiment import require_ceiling
+from pytest_k8sha.experiments.faults.namespaces import target_namespaces
+from pytest_k8sha.experiments.faults.preflight import NoTargets
+from pytest_k8sha.experiments.faults.runner import Trial, compared, control
+from pytest_k8sha.experiments.faults.spec import ExperimentSpec, OpenEndedSpec
+from pytest_k8sha.experiments.faults.variables import filled_texts
+from pytest_k8sha.experiments.probes.availability import Probe
+from pytest_k8sha.experiments.probes.fault_events import announced, observers
+from pytest_k8sha.experiments.probes.objective import Objective
+from pytest_k8sha.experiments.traffic.users import MeasuredUsers
 from pytest_k8sha.plugin import session as sessions
 from pytest_k8sha.plugin.fixture_support import chaos_arguments
 from pytest_k8sha.plugin.fixture_support.chaos_arguments import Wanted
@@ -37,9 +37,9 @@ from pytest_k8sha.plugin.item_state import case_of
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.methods.resilience_verbs import TrafficStats
-    from pytest_k8sha.faults.chaos.engines.registry import Engines
-    from pytest_k8sha.faults.chaos.experiment import Experiment, Report
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.core.verdicts.judge import Judge
+    from pytest_k8sha.experiments.faults.engines.registry import Engines
+    from pytest_k8sha.experiments.faults.experiment import Experiment, Report
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 

@@ -106,7 +106,7 @@ class ChaosMarker:
     @contextmanager
     def _running_marker(self, item: pytest.Item, cluster_name: str) -> Iterator[None]:
         """Wraps the test function. Runs the experiment around it, or else leaves that to `measured_block`."""
-        from pytest_k8sha.faults.chaos.preflight import NoTargets
+        from pytest_k8sha.experiments.faults.preflight import NoTargets
 
         call = item.stash[_CALL] = _Call(self._session)
         with ExitStack() as stack:

@@ -16,17 +16,17 @@ from pytest_k8sha.clusters.verbs.images import replaced
 from pytest_k8sha.clusters.verbs.sources import Source, read
 from pytest_k8sha.core.errors import ApiError, ImpactRefused, K8shaError, NotEvaluated
 from pytest_k8sha.core.model import LABEL_RUN, Impact, ObjectRef, Verdict, nonce
+from pytest_k8sha.models.diagnosis.failure_state import diagnostics
 from pytest_k8sha.plugin.item_state import Case, case_of
-from pytest_k8sha.rules.tenancy.failure_state import diagnostics
 
 if TYPE_CHECKING:
     import pytest
 
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.faults.probes.availability import Probe
-    from pytest_k8sha.faults.probes.target import Target
+    from pytest_k8sha.experiments.probes.availability import Probe
+    from pytest_k8sha.experiments.probes.target import Target
+    from pytest_k8sha.models.tenants.tenant import Tenant
     from pytest_k8sha.plugin.session import Session
-    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
@@ -190,8 +190,8 @@ def prober(
 ) -> Callable[..., Probe]:
     """Returns `pytest_k8sha.availability` with the run's journal and a sample file next to the record. In a test that
     uses the fixture `chaos`, the marker's objective is the default. Unless ``enforced``, the caller evaluates it."""
-    from pytest_k8sha.faults.probes import enforced_probe
-    from pytest_k8sha.faults.probes.availability import availability
+    from pytest_k8sha.experiments.probes import enforced_probe
+    from pytest_k8sha.experiments.probes.availability import availability
 
     create = enforced_probe.availability if enforced else availability
 

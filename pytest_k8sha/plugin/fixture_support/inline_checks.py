@@ -18,9 +18,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.methods.resilience_verbs import DATABASE_CHECKS
+from pytest_k8sha.core.catalogue.declaration import SUITES, CheckSpec, spec_of
+from pytest_k8sha.core.catalogue.system_checks import INDEX_FILE, built_in_nodes, third_party_checks
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, UsageError, WaitTimeout
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.verdicts.judge import Judge, add_table_rows
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.plugin.collection import twin_checks
 from pytest_k8sha.plugin.collection.bundled_suites import suite_of
@@ -28,10 +31,7 @@ from pytest_k8sha.plugin.collection.requirements import require_of_cluster, unfi
 from pytest_k8sha.plugin.fixture_support.fixture_helpers import fresh_namespace
 from pytest_k8sha.plugin.item_state import Needs, judge_of
 from pytest_k8sha.plugin.output.failure_text import compose
-from pytest_k8sha.rules.catalogue import SUITES, CheckSpec, spec_of
-from pytest_k8sha.rules.judge import Judge, add_table_rows
-from pytest_k8sha.rules.system_checks import INDEX_FILE, built_in_nodes, third_party_checks
-from pytest_k8sha.suites.twin.allowed_checks import REHEARSALS
+from pytest_k8sha.plugin.twins.allowed_checks import REHEARSALS
 
 if TYPE_CHECKING:
     import pytest

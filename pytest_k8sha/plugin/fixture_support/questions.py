@@ -63,7 +63,7 @@ class Questions:
 
 
 def _can_reach(cluster: Cluster, spec: ReachSpec) -> ReachResult:
-    from pytest_k8sha.rules.tenancy.reach.trial import can_reach
+    from pytest_k8sha.experiments.connections.reach.trial import can_reach
 
     cluster.require_real_pods("can_reach")
     try:

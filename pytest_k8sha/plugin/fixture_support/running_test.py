@@ -24,7 +24,7 @@ from pytest_k8sha.core.errors import (
     UsageError,
 )
 from pytest_k8sha.core.model import Impact
-from pytest_k8sha.faults.service_tests.applied_workloads import await_ready, is_awaited, is_custom
+from pytest_k8sha.experiments.traffic.applied_workloads import await_ready, is_awaited, is_custom
 from pytest_k8sha.plugin.fixture_support import chaos_marker
 from pytest_k8sha.plugin.item_state import case_of, judge_of, needs_of, uses_chaos
 
@@ -33,8 +33,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.edges import Edge
     from pytest_k8sha.clusters.methods.write_verbs import Writes, WritesSpec
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.faults.calls.proxy import Proxy
-    from pytest_k8sha.faults.service_tests.traffic import Traffic
+    from pytest_k8sha.experiments.calls.proxy import Proxy
+    from pytest_k8sha.experiments.traffic.traffic import Traffic
     from pytest_k8sha.plugin.fixture_support.chaos_fixture import Chaos
     from pytest_k8sha.plugin.session import Session
 
@@ -115,7 +115,7 @@ class ClusterInTest:
 
     @contextmanager
     def _traffic(self, spec: TrafficSpec) -> Iterator[TrafficStats]:
-        from pytest_k8sha.faults.service_tests.traffic import Traffic
+        from pytest_k8sha.experiments.traffic.traffic import Traffic
         from pytest_k8sha.plugin.fixture_support.fixture_helpers import prober
 
         objective = chaos_marker.with_marker_objective(self._request.node, spec.objective)
@@ -137,7 +137,7 @@ class ClusterInTest:
 
     @contextmanager
     def _faults(self, verb: str) -> Iterator[FaultInjector]:
-        from pytest_k8sha.faults.service_tests.faults import WorkloadFaults
+        from pytest_k8sha.experiments.faults.blocks.faults import WorkloadFaults
 
         self._permit(verb, Impact.DISRUPT)
         if self._active_fault:
@@ -155,7 +155,7 @@ class ClusterInTest:
 
     def writes(self, spec: WritesSpec) -> Writes:
         """Implements `Cluster.writes`: writes during the block, and reports the lost writes with the test."""
-        from pytest_k8sha.faults.service_tests.writes.result import MeasuredWrites
+        from pytest_k8sha.experiments.writes.result import MeasuredWrites
         from pytest_k8sha.plugin.fixture_support.write_stores import WriteStores
 
         stores = WriteStores(self.session, self.cluster, spec, self._namespaces_with_fixtures)
@@ -180,7 +180,7 @@ class ClusterInTest:
 
     def proxy(self, verb: str, namespaces: Iterable[str]) -> Proxy:
         """Returns the test's proxy. It runs until the test ends, because open connections end with it."""
-        from pytest_k8sha.faults.calls.proxy import Proxy
+        from pytest_k8sha.experiments.calls.proxy import Proxy
 
         self._permit(verb, Impact.DISRUPT)
         self.cluster.require_real_pods(verb)
@@ -209,9 +209,9 @@ class ClusterInTest:
 
     @contextmanager
     def _break_calls(self, lines: tuple[str, ...], namespace: str) -> Iterator[None]:
-        from pytest_k8sha.faults.calls.engine import require_effect
-        from pytest_k8sha.faults.calls.fault import CallFault
-        from pytest_k8sha.faults.probes.fault_events import announced
+        from pytest_k8sha.experiments.calls.engine import require_effect
+        from pytest_k8sha.experiments.calls.fault import CallFault
+        from pytest_k8sha.experiments.probes.fault_events import announced
 
         faults = list(map(CallFault.parse, lines))
         proxy = self.proxy("break_calls", [namespace])

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.models.tenants.applied_changes import AppliedChange
 from pytest_k8sha.plugin.item_state import case_of
-from pytest_k8sha.rules.tenancy.applied_changes import AppliedChange
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

@@ -23,8 +23,8 @@ from pytest_k8sha.plugin.item_state import case_of
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.faults.service_tests.service_address import ServiceAddress
-    from pytest_k8sha.faults.service_tests.traffic import Traffic
+    from pytest_k8sha.experiments.traffic.service_address import ServiceAddress
+    from pytest_k8sha.experiments.traffic.traffic import Traffic
     from pytest_k8sha.plugin.session import Session
 
 KEY: pytest.StashKey[TestNamespaces] = pytest.StashKey()
@@ -72,7 +72,7 @@ class TestNamespaces:
 
     def _expose(self, cluster: Cluster, service: Object, port: int | str) -> str:
         """Implements `Cluster.address`. The address lasts as long as the default namespace."""
-        from pytest_k8sha.faults.service_tests.service_address import ServiceAddress
+        from pytest_k8sha.experiments.traffic.service_address import ServiceAddress
 
         __tracebackhide__ = True
         request = self.current_request()

@@ -12,21 +12,17 @@ from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.disaster_recovery.databases import operators, selection, write_store
-from pytest_k8sha.faults.probes.fault_scope.watch import FaultWatch
-from pytest_k8sha.faults.service_tests.applied_workloads import await_ready, is_custom
-from pytest_k8sha.faults.service_tests.lost_cluster import briefly_frozen, can_freeze
-from pytest_k8sha.faults.service_tests.service_route import await_termination
-from pytest_k8sha.faults.service_tests.writes.continuous import WritesSetup
-from pytest_k8sha.faults.service_tests.writes.functions import (
-    Entries,
-    FunctionStore,
-    require_function,
-)
+from pytest_k8sha.experiments.databases import operators, selection, write_store
+from pytest_k8sha.experiments.faults.blocks.lost_cluster import briefly_frozen, can_freeze
+from pytest_k8sha.experiments.probes.fault_scope.watch import FaultWatch
+from pytest_k8sha.experiments.traffic.applied_workloads import await_ready, is_custom
+from pytest_k8sha.experiments.traffic.service_route import await_termination
+from pytest_k8sha.experiments.writes.continuous import WritesSetup
+from pytest_k8sha.experiments.writes.functions import Entries, FunctionStore, require_function
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.methods.write_verbs import WritesSpec
-    from pytest_k8sha.disaster_recovery.databases.database import Database
+    from pytest_k8sha.experiments.databases.database import Database
     from pytest_k8sha.plugin.session import Session
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks

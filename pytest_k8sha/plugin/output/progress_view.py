@@ -95,7 +95,7 @@ class ProgressView:
 
     def add(self, result: Mapping[str, Any]) -> None:
         """Counts a verdict."""
-        from pytest_k8sha.reports.model import severity_rank
+        from pytest_k8sha.results.model import severity_rank
 
         with self._lock:
             row = self._rows.setdefault(_key(result), Row(total=1))

@@ -12,11 +12,11 @@ from pytest_k8sha.clusters.dependencies.graph import DependencyMap, parts_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.reports.dependencies import searched
-from pytest_k8sha.reports.labels import listed, plural
-from pytest_k8sha.reports.ownership.owners import Owners
-from pytest_k8sha.reports.ownership.selection import Selection
-from pytest_k8sha.reports.ownership.team_scope import Scope
+from pytest_k8sha.results.dependencies import searched
+from pytest_k8sha.results.labels import listed, plural
+from pytest_k8sha.results.ownership.owners import Owners
+from pytest_k8sha.results.ownership.selection import Selection
+from pytest_k8sha.results.ownership.team_scope import Scope
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

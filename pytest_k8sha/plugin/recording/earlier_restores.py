@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.reports.fields import read
-from pytest_k8sha.reports.recovery.restore_log import restores_in
-from pytest_k8sha.reports.recovery.rows import (
+from pytest_k8sha.results.fields import read
+from pytest_k8sha.results.recovery.restore_log import restores_in
+from pytest_k8sha.results.recovery.rows import (
     EARLIER_RESTORES,
     POINTS,
     PointRow,

@@ -14,15 +14,15 @@ from pytest_k8sha.core.kubernetes.owners import controller, workload_of
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.kubernetes.versions import minor_of
 from pytest_k8sha.core.model import Impact, ObjectRef
-from pytest_k8sha.faults.probes.cluster_health import managed_control_plane
-from pytest_k8sha.rules.workloads import managers, remedies
-from pytest_k8sha.rules.workloads.namespaces import is_managed
+from pytest_k8sha.experiments.probes.cluster_health import managed_control_plane
+from pytest_k8sha.models.workloads import managers, remedies
+from pytest_k8sha.models.workloads.namespaces import is_managed
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.catalogue.declaration import CheckSpec
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.rules.catalogue import CheckSpec
 
 _REHEARSALS = "AVL-WIF-"
 

@@ -23,7 +23,7 @@ _LISTED_BY_INVENTORY = (
 
 def label_findings(session: Session, name: str, findings: list[dict[str, Any]]) -> None:
     """Sets ``purpose``, by which reports rank problems. Does nothing unless checks have listed the workloads."""
-    from pytest_k8sha.reports.legacy_findings import recorded_object
+    from pytest_k8sha.results.legacy_findings import recorded_object
 
     failed = [finding for finding in findings if finding["verdict"] == Verdict.FAILED]
     with suppress(K8shaError):  # the checks report what cannot be read
@@ -47,9 +47,9 @@ def label_findings(session: Session, name: str, findings: list[dict[str, Any]]) 
 
 
 def _read(cluster: Cluster) -> dict[str, Purpose]:
-    from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads import partial_inventory
-    from pytest_k8sha.rules.workloads.purposes import purposes
+    from pytest_k8sha.core.verdicts.judge import Judge
+    from pytest_k8sha.models.workloads import partial_inventory
+    from pytest_k8sha.models.workloads.purposes import purposes
 
     # No verdict depends on a purpose, so it does not matter which kinds are missing.
     applications = partial_inventory.read(cluster, (), Judge())

@@ -15,6 +15,7 @@ import pytest
 
 from pytest_k8sha import __version__
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.catalogue.system_checks import omitted
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import Verdict
@@ -24,13 +25,12 @@ from pytest_k8sha.core.safety.hash_chain import Busy, Record, damage_warning, fi
 from pytest_k8sha.plugin.output.failure_text import Body
 from pytest_k8sha.plugin.recording import unread_resources
 from pytest_k8sha.plugin.unusable_clusters import ATTRIBUTE
-from pytest_k8sha.rules.system_checks import omitted
 
 if TYPE_CHECKING:
     from pytest_k8sha.plugin.recording.earlier_restores import EarlierRestores
     from pytest_k8sha.plugin.session import Session
-    from pytest_k8sha.reports.findings import History
-    from pytest_k8sha.reports.model import ReportModel
+    from pytest_k8sha.results.findings import History
+    from pytest_k8sha.results.model import ReportModel
 
 REPORT = REPORT_PLUGIN
 """``-p no:k8sha-report`` omits the report. `k8sha run` passes it, and writes the report itself."""
@@ -162,8 +162,8 @@ class Results:
         if not self.session.options.compare:
             return None
 
-        from pytest_k8sha import reports
-        from pytest_k8sha.reports.findings import History
+        from pytest_k8sha import results as reports
+        from pytest_k8sha.results.findings import History
 
         try:
             earlier = reports.load(self._compared_records())
@@ -202,7 +202,7 @@ class Results:
         self._write_dependencies()  # they rank the problems
         self._announce_checks_done()
 
-        from pytest_k8sha.plugin.rehearsals import (
+        from pytest_k8sha.whatif.plugin import (
             patch_rehearsal,  # only here, so that the list does not wait
         )
 
@@ -309,7 +309,7 @@ class Results:
 
     def _write_report(self, record: Path, report: Path | None) -> None:
         """Reads the record for the terminal summary, and writes the HTML report if it has a path."""
-        from pytest_k8sha import reports
+        from pytest_k8sha import results as reports
 
         self.model = reports.load([record])
         if report:

@@ -17,8 +17,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.fleet import Fleet
     from pytest_k8sha.clusters.spec import TenantSpec
+    from pytest_k8sha.models.tenants.discovery.team_labels import Teams
     from pytest_k8sha.plugin.session import Session
-    from pytest_k8sha.rules.tenancy.discovery.team_labels import Teams
 
 _WORKLOADS = ("Deployment", "StatefulSet", "DaemonSet")
 _API_VERSIONS = {
@@ -36,8 +36,8 @@ def discover(
     session: Session, cluster: Cluster, orders: Sequence[TenantSpec], ready: Readiness
 ) -> None:
     """Adds the team of each namespace to the facts of a cluster. It only reads, and never raises."""
-    from pytest_k8sha.reports.ownership.owners import APPLIED_FACT, PROBLEM_FACT, TEAMS_FACT
-    from pytest_k8sha.rules.tenancy.discovery import platform_evidence, team_labels
+    from pytest_k8sha.models.tenants.discovery import platform_evidence, team_labels
+    from pytest_k8sha.results.ownership.owners import APPLIED_FACT, PROBLEM_FACT, TEAMS_FACT
 
     tenants = {}
     for tenant in ready.tenants:
@@ -77,16 +77,16 @@ def _platform_matcher(orders: Sequence[TenantSpec]) -> Callable[[str], bool]:
     """Returns a function that says whether the tenant mapping assigns a namespace to the platform."""
     if not orders:
         return lambda _: False
-    from pytest_k8sha.rules.tenancy.discovery import unmapped
+    from pytest_k8sha.models.tenants.discovery import unmapped
 
     return unmapped.platform_matcher(orders)
 
 
 def validate(session: Session, fleet: Fleet) -> None:
     """Ends the run before its first check if no cluster has a selected team or namespace."""
-    from pytest_k8sha.reports.model import Selection
-    from pytest_k8sha.reports.ownership import teams
-    from pytest_k8sha.reports.ownership.owners import Owners
+    from pytest_k8sha.results.model import Selection
+    from pytest_k8sha.results.ownership import teams
+    from pytest_k8sha.results.ownership.owners import Owners
 
     clusters = [Owners.of(Readiness.load(session.folder, name).facts) for name in session.names]
     if not all(owners.complete for owners in clusters):
@@ -115,7 +115,7 @@ def validate(session: Session, fleet: Fleet) -> None:
 
 def _teams_of_workloads(session: Session, fleet: Fleet) -> set[str]:
     """Returns the teams that the labels of workloads name, in all clusters."""
-    from pytest_k8sha.rules.tenancy.discovery.team_labels import Teams
+    from pytest_k8sha.models.tenants.discovery.team_labels import Teams
 
     names: set[str] = set()
     for name, cluster in fleet.items():
@@ -125,7 +125,7 @@ def _teams_of_workloads(session: Session, fleet: Fleet) -> set[str]:
 
 
 def _teams(session: Session, cluster: Cluster) -> Teams:
-    from pytest_k8sha.rules.tenancy.discovery.team_labels import Teams
+    from pytest_k8sha.models.tenants.discovery.team_labels import Teams
 
     return Teams(**session.readiness(cluster.name).teams)
 
@@ -180,7 +180,7 @@ def namespaces_to_disrupt(
 
 def label_findings(session: Session, name: str, findings: list[dict[str, Any]]) -> None:
     """Sets ``team`` on findings whose object has its own team label. Uses only the lists that checks have cached."""
-    from pytest_k8sha.reports.legacy_findings import recorded_object
+    from pytest_k8sha.results.legacy_findings import recorded_object
 
     try:
         cluster = session.fleet[name]
@@ -226,10 +226,10 @@ def _labelled_objects(cluster: Cluster, teams: Teams, kind: str) -> dict[str, st
 
 def narrow(session: Session, data: dict[str, Any]) -> None:
     """Removes the subjects of other teams and namespaces from a result, and derives its verdict from the rest."""
-    from pytest_k8sha.reports.merge import recorded_result
-    from pytest_k8sha.reports.model import Selection
-    from pytest_k8sha.reports.ownership import owners
-    from pytest_k8sha.reports.ownership.team_scope import Scope
+    from pytest_k8sha.results.merge import recorded_result
+    from pytest_k8sha.results.model import Selection
+    from pytest_k8sha.results.ownership import owners
+    from pytest_k8sha.results.ownership.team_scope import Scope
 
     whole = recorded_result(data, "", "")
     cluster = data["cluster"]

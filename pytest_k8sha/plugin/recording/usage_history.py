@@ -11,7 +11,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.safety import hash_chain, record_line
-from pytest_k8sha.rules.usage.history import TABLE, UsageHistory
+from pytest_k8sha.models.usage.history import TABLE, UsageHistory
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

@@ -13,15 +13,15 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.assertions import blocks
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.faults.calls.fault import NAME, TARGET, CallFault
+from pytest_k8sha.experiments.calls.fault import NAME, TARGET, CallFault
 from pytest_k8sha.plugin.fixture_support import forgotten_steps
 from pytest_k8sha.plugin.item_state import SEARCH_SECTION, Case, case_of, is_search
 from pytest_k8sha.plugin.searches.invariants import invariants_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.faults.calls.findings import Findings
-    from pytest_k8sha.faults.calls.runner import ProxiedTest
-    from pytest_k8sha.faults.calls.runs import Faults, Run
+    from pytest_k8sha.experiments.calls.findings import Findings
+    from pytest_k8sha.experiments.calls.runner import ProxiedTest
+    from pytest_k8sha.experiments.calls.runs import Faults, Run
     from pytest_k8sha.plugin.fixture_support.running_test import ClusterInTest
     from pytest_k8sha.plugin.session import Session
 
@@ -162,8 +162,8 @@ class FaultSearch:
 
     def _search(self, case: Case, spec: SearchSpec) -> None:
         """Runs the test without a fault, then with each set of faults, and judges the runs."""
-        from pytest_k8sha.faults.calls.findings import MARGIN
-        from pytest_k8sha.faults.calls.runner import ProxiedTest
+        from pytest_k8sha.experiments.calls.findings import MARGIN
+        from pytest_k8sha.experiments.calls.runner import ProxiedTest
         from pytest_k8sha.plugin.searches.search_result import conclude
 
         cluster = self._session.cluster(case.cluster)
@@ -226,8 +226,8 @@ class FaultSearch:
         return findings
 
     def _try_faults(self, runner: ProxiedTest, spec: SearchSpec, first: Run) -> Findings:
-        from pytest_k8sha.faults.calls.findings import Findings
-        from pytest_k8sha.faults.calls.search import Search
+        from pytest_k8sha.experiments.calls.findings import Findings
+        from pytest_k8sha.experiments.calls.search import Search
 
         search = Search(
             runner,

@@ -9,7 +9,7 @@ from collections.abc import Generator
 import pytest
 
 from pytest_k8sha.core.errors import Inconclusive, UsageError
-from pytest_k8sha.faults.calls.invariants import Invariants, describe_error
+from pytest_k8sha.experiments.calls.invariants import Invariants, describe_error
 from pytest_k8sha.plugin.item_state import case_of, is_search
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.model import ObjectRef
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.core.verdicts.judge import Judge
 
 
 def record_problem(
@@ -14,7 +14,7 @@ def record_problem(
 ) -> None:
     """Records one problem of a search.
 
-    ``kind`` is a key of `reports.searches.KINDS`, which gives its title and severity.
+    ``kind`` is a key of `results.searches.KINDS`, which gives its title and severity.
     ``subject`` is ``CALLER -> TARGET``, which an operation such as ``POST /shipments`` may follow. ``replay`` is the
     command that runs the test with the faults that show the problem.
     """

@@ -12,17 +12,17 @@ import pytest
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.faults.calls import summary
-from pytest_k8sha.faults.calls.engine import require_effect
-from pytest_k8sha.faults.calls.problems import REMEDIES, Problem
-from pytest_k8sha.faults.calls.runs import Faults, Run, describe
+from pytest_k8sha.experiments.calls import summary
+from pytest_k8sha.experiments.calls.engine import require_effect
+from pytest_k8sha.experiments.calls.problems import REMEDIES, Problem
+from pytest_k8sha.experiments.calls.runs import Faults, Run, describe
 from pytest_k8sha.plugin.item_state import SEARCH_SECTION, Case
 from pytest_k8sha.plugin.searches.search_problems import record_problem
 
 if TYPE_CHECKING:
-    from pytest_k8sha.faults.calls.application import Application
-    from pytest_k8sha.faults.calls.findings import Findings
-    from pytest_k8sha.faults.calls.runner import ProxiedTest
+    from pytest_k8sha.experiments.calls.application import Application
+    from pytest_k8sha.experiments.calls.findings import Findings
+    from pytest_k8sha.experiments.calls.runner import ProxiedTest
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 

@@ -14,14 +14,14 @@ from typing import TYPE_CHECKING, Self
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.wait import wait_at_most
+from pytest_k8sha.experiments.probes.interval import Interval
+from pytest_k8sha.experiments.probes.outage import Fault
+from pytest_k8sha.experiments.probes.polling import Poller
 from pytest_k8sha.extension import Inconclusive
-from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.faults.probes.outage import Fault
-from pytest_k8sha.faults.probes.polling import Poller
 from pytest_k8sha.systems.alertmanager.client import Alert, Monitor
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.failover.plan import Alerts, Expected
+    from pytest_k8sha.experiments.failover.plan import Alerts, Expected
 
 
 PERIOD = 0.5

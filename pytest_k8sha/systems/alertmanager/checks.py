@@ -7,16 +7,16 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.experiments.probes.thresholds import within
 from pytest_k8sha.extension import Cause, NotEvaluated, ObjectRef, check
-from pytest_k8sha.faults.probes.thresholds import within
 from pytest_k8sha.systems.alertmanager.alert_watch import AlertWatch, Look, monitor
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.failover.plan import Alerts
-    from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment
-    from pytest_k8sha.disaster_recovery.failover.scenarios.trial import Trial
+    from pytest_k8sha.experiments.failover.plan import Alerts
+    from pytest_k8sha.experiments.failover.scenarios.environment import DrillEnvironment
+    from pytest_k8sha.experiments.failover.scenarios.trial import Trial
+    from pytest_k8sha.experiments.probes.outage import Fault
     from pytest_k8sha.extension import Judge
-    from pytest_k8sha.faults.probes.outage import Fault
     from pytest_k8sha.systems.alertmanager.client import Rule, Silence
 
 ALERT_CONTROLS = [

@@ -6,10 +6,7 @@ from collections.abc import Callable, Iterator
 from functools import cache, partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.core.durations import DAY
-from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
-from pytest_k8sha.extension import Cause, Problem, check, name_of, owner_of, value_at
-from pytest_k8sha.suites.failover.federation_objects import (
+from pytest_k8sha.checks.failover.federation_objects import (
     NoStatus,
     Skipped,
     current_objects,
@@ -17,6 +14,9 @@ from pytest_k8sha.suites.failover.federation_objects import (
     require_recent,
     unmet,
 )
+from pytest_k8sha.core.durations import DAY
+from pytest_k8sha.experiments.federation.propagation import CHANGE_CONTROLS
+from pytest_k8sha.extension import Cause, Problem, check, name_of, owner_of, value_at
 from pytest_k8sha.systems.argo_cd.lint_rules import GROUP, RULES, overrides_template
 
 if TYPE_CHECKING:

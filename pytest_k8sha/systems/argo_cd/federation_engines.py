@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 
-from pytest_k8sha.disaster_recovery.multicluster.git_engine import GitEngine
-from pytest_k8sha.disaster_recovery.multicluster.hub import Placement, hub_object
+from pytest_k8sha.experiments.federation.git_engine import GitEngine
+from pytest_k8sha.experiments.federation.hub import Placement, hub_object
 from pytest_k8sha.extension import Object, value_at
 
 

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from fnmatch import fnmatchcase
 
 from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Scope, lint_rule, value_at
-from pytest_k8sha.rules.lint.for_systems.federation import NOT_PLACED, REJECTED
+from pytest_k8sha.lint.for_systems.federation import NOT_PLACED, REJECTED
 
 GROUP = "argoproj.io"
 CLUSTER_PARAMETERS = frozenset(

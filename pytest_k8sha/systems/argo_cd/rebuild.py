@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.listing.summaries import metadata_only
-from pytest_k8sha.disaster_recovery.backup.rebuild.configuration import Configuration
-from pytest_k8sha.disaster_recovery.backup.rebuild.support import (
+from pytest_k8sha.checks.restore.rebuild.configuration import Configuration
+from pytest_k8sha.checks.restore.rebuild.support import (
     AppliedObjects,
     Declaration,
     NeededObject,
@@ -15,6 +14,7 @@ from pytest_k8sha.disaster_recovery.backup.rebuild.support import (
     RebuildSupport,
     Use,
 )
+from pytest_k8sha.clusters.kube.listing.summaries import metadata_only
 from pytest_k8sha.extension import (
     Object,
     ObjectRef,
@@ -23,7 +23,7 @@ from pytest_k8sha.extension import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
+    from pytest_k8sha.models.backups.objects import ClusterObjects
 
 _SETTINGS = ("argocd-cm", "argocd-cmd-params-cm", "argocd-rbac-cm", "argocd-tls-certs-cm")
 """The ConfigMaps that users fill. The pods start without them, so no workload requires them."""

@@ -7,8 +7,8 @@ from collections.abc import Iterable
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.extension import Finding, Object, WorkloadKind, WorkloadOperator, value_at
-from pytest_k8sha.rules.workloads.objects import age
-from pytest_k8sha.rules.workloads.workload import Workload
+from pytest_k8sha.models.workloads.objects import age
+from pytest_k8sha.models.workloads.workload import Workload
 
 GROUP = "argoproj.io"
 KIND = "Rollout"

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.kubernetes.conditions import conditions_of
 from pytest_k8sha.extension import Cause, NotEvaluated, Scope, check, redact_text
-from pytest_k8sha.rules.lint.engine.finding import severity_of
-from pytest_k8sha.rules.workloads.objects import subject
+from pytest_k8sha.lint.engine.finding import severity_of
+from pytest_k8sha.models.workloads.objects import subject
 from pytest_k8sha.systems.argo_workflows import API_VERSION, GROUP, KINDS, definitions
 from pytest_k8sha.systems.argo_workflows.lint_rules import mistakes
 

@@ -7,14 +7,15 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import FieldPath, Rule
-from pytest_k8sha.rules.lint.containers import kubectl, shell
-from pytest_k8sha.rules.lint.containers.backups import may_be_on
-from pytest_k8sha.rules.lint.containers.pods import Script, script_of
+from pytest_k8sha.lint.containers import kubectl
+from pytest_k8sha.lint.containers.backups import may_be_on
+from pytest_k8sha.lint.containers.pods import Script, script_of
+from pytest_k8sha.models.scripts import shell
 from pytest_k8sha.systems.argo_workflows import definitions
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Finding, Object, Scope
-    from pytest_k8sha.rules.lint.engine.finding import Severity
+    from pytest_k8sha.lint.engine.finding import Severity
 
 CANNOT_FAIL = Rule(
     "LNT-101",

@@ -11,7 +11,7 @@ from pytest_k8sha.systems.calico.network_addons import GROUPS
 from pytest_k8sha.systems.calico.objects import OPERATOR_GROUP
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.address_ranges import Reader
+    from pytest_k8sha.models.network.address_ranges import Reader
 
 
 def _assigns_pod_addresses(read: Reader) -> bool:

@@ -21,7 +21,7 @@ from pytest_k8sha.extension import (
     name_of,
     value_at,
 )
-from pytest_k8sha.rules.lint.for_systems.network_addons import (
+from pytest_k8sha.lint.for_systems.network_addons import (
     NO_EFFECT,
     NO_ROUTES,
     REJECTED,

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.availability.control_sets import REDUNDANCY
+from pytest_k8sha.checks.tenancy.controls import NETWORK_SEGMENTATION
 from pytest_k8sha.core.kubernetes.conditions import is_condition_true, is_ready
 from pytest_k8sha.extension import (
     Cause,
@@ -16,15 +18,13 @@ from pytest_k8sha.extension import (
     redact_text,
     value_at,
 )
-from pytest_k8sha.rules.lint.for_systems.network_addons import (
+from pytest_k8sha.lint.for_systems.network_addons import (
     UNUSED_POLICY,
     ClusterScope,
     container_of,
     judge_object,
 )
-from pytest_k8sha.rules.workloads.model import require
-from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
-from pytest_k8sha.suites.tenancy.controls import NETWORK_SEGMENTATION
+from pytest_k8sha.models.workloads.model import require
 from pytest_k8sha.systems.calico import manifest_rules, policy_rules, pool_rules
 from pytest_k8sha.systems.calico.lint_rules import SETTINGS
 from pytest_k8sha.systems.calico.objects import OPERATOR_GROUP, of_kind

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable
 
 from pytest_k8sha.extension import ConfigFormat, FieldPath, Finding, Scope, formats_in, lint_rule
-from pytest_k8sha.rules.lint.for_systems.network_addons import (
+from pytest_k8sha.lint.for_systems.network_addons import (
     BAD_POOL,
     NO_ROUTES,
     NOT_REDUNDANT,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pytest_k8sha.extension import LintRules
-from pytest_k8sha.rules.lint.declarations import by_kind, combined
+from pytest_k8sha.lint.declarations import by_kind, combined
 from pytest_k8sha.systems.calico import bgp_rules, manifest_rules, policy_rules, pool_rules
 from pytest_k8sha.systems.calico.network_addons import GROUPS
 

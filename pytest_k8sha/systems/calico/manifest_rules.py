@@ -5,8 +5,8 @@ import re
 from collections.abc import Iterator
 
 from pytest_k8sha.extension import FieldPath, Finding, Object, Scope, lint_rule, name_of, value_at
-from pytest_k8sha.rules.lint.for_systems import network_addons
-from pytest_k8sha.rules.lint.for_systems.network_addons import (
+from pytest_k8sha.lint.for_systems import network_addons
+from pytest_k8sha.lint.for_systems.network_addons import (
     LOOPBACK,
     NEVER_READY,
     NO_EFFECT,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.tenancy.network.conditions import Atom, Comparison, assign
+from pytest_k8sha.models.network.conditions import Atom, Comparison, assign
 from pytest_k8sha.systems.calico.network_addons import GROUPS
 from pytest_k8sha.systems.calico.selector_language import parse
 

@@ -24,7 +24,7 @@ from pytest_k8sha.extension import (
     redact_text,
     value_at,
 )
-from pytest_k8sha.rules.tenancy.network.conditions import (
+from pytest_k8sha.models.network.conditions import (
     Atom,
     Comparison,
     Condition,
@@ -39,31 +39,25 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
     port_range,
     within,
 )
-from pytest_k8sha.rules.tenancy.network.enforcers import (
+from pytest_k8sha.models.network.enforcers import (
     MALFORMED,
     NetworkPlugin,
     policy_name,
     unknown_fields,
 )
-from pytest_k8sha.rules.tenancy.network.kubernetes_steps import (
+from pytest_k8sha.models.network.kubernetes_steps import (
     ACTIONS,
     CompiledPolicy,
     KubernetesPolicies,
     not_isolated,
 )
-from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction
-from pytest_k8sha.rules.tenancy.network.steps import (
-    AllowRule,
-    OrderedRule,
-    Steps,
-    tier,
-    without_source,
-)
+from pytest_k8sha.models.network.policy import DIRECTIONS, Direction
+from pytest_k8sha.models.network.steps import AllowRule, OrderedRule, Steps, tier, without_source
 from pytest_k8sha.systems.calico.selector_language import has, parse
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView
+    from pytest_k8sha.models.network.cluster_view import ClusterView
 
 GROUPS = ("crd.projectcalico.org", "projectcalico.org")
 MIRRORED = ("knp.", "kanp.", "kbanp.", "kcnp.")

@@ -12,13 +12,13 @@ from pytest_k8sha.extension import (
     redact_text,
     value_at,
 )
-from pytest_k8sha.rules.lint.for_systems.network_addons import (
+from pytest_k8sha.lint.for_systems.network_addons import (
     INVALID_POLICY,
     UNUSED_POLICY,
     is_cluster,
     unknown_fields,
 )
-from pytest_k8sha.rules.lint.manifest_rules.cluster_wide_policies import (
+from pytest_k8sha.lint.manifest_rules.cluster_wide_policies import (
     CUTS_OFF_SYSTEM,
     denies_system,
     has_system_policy,

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from ipaddress import ip_network
 
 from pytest_k8sha.extension import FieldPath, Finding, Object, Scope, lint_rule, name_of, value_at
-from pytest_k8sha.rules.lint.for_systems.network_addons import (
+from pytest_k8sha.lint.for_systems.network_addons import (
     BAD_POOL,
     NO_EFFECT,
     NO_ROUTES,

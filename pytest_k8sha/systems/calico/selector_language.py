@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping
 
-from pytest_k8sha.rules.tenancy.network.conditions import (
+from pytest_k8sha.models.network.conditions import (
     Comparison,
     Condition,
     Operator,

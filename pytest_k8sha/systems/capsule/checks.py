@@ -4,6 +4,8 @@ import re
 from collections.abc import Iterator
 from itertools import islice
 
+from pytest_k8sha.checks.tenancy import controls
+from pytest_k8sha.checks.tenancy.takeover.hijacking import ENFORCE
 from pytest_k8sha.core.kubernetes.selectors import label_keys
 from pytest_k8sha.extension import (
     Cause,
@@ -17,8 +19,6 @@ from pytest_k8sha.extension import (
     selects,
     value_at,
 )
-from pytest_k8sha.suites.tenancy import controls
-from pytest_k8sha.suites.tenancy.takeover.hijacking import ENFORCE
 from pytest_k8sha.systems.capsule import API_VERSION
 from pytest_k8sha.systems.capsule.namespace_managers import NAMESPACE_WEBHOOK_PATH, TENANT_LABELS
 

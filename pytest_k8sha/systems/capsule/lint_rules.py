@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 
 from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Scope, lint_rule, value_at
-from pytest_k8sha.rules.lint.tenants import limits, peers
-from pytest_k8sha.rules.lint.tenants.rules import HIERARCHY, WIDE_ROLE
+from pytest_k8sha.lint.tenants import limits, peers
+from pytest_k8sha.lint.tenants.rules import HIERARCHY, WIDE_ROLE
 from pytest_k8sha.systems.capsule import GROUP
 
 

@@ -6,9 +6,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.extension import K8shaError, NamespaceManager, labels_of, value_at
-from pytest_k8sha.rules.tenancy import admission_rules
-from pytest_k8sha.rules.tenancy.discovery.namespace_owners import Owner
-from pytest_k8sha.rules.tenancy.permissions import grants, rbac_rules
+from pytest_k8sha.models.admission import admission_rules
+from pytest_k8sha.models.rbac import grants, rbac_rules
+from pytest_k8sha.models.tenants.discovery.namespace_owners import Owner
 from pytest_k8sha.systems.capsule import CREATED_BY
 from pytest_k8sha.systems.capsule import TENANT_LABELS as TENANT_LABELS
 

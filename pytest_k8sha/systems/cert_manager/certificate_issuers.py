@@ -6,16 +6,16 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.timestamps import parse_timestamp
-from pytest_k8sha.extension import Object, condition, redact_text, value_at
-from pytest_k8sha.suites.availability.control_plane.certificates import lasting
-from pytest_k8sha.suites.availability.networking.ingress_certificates import (
+from pytest_k8sha.checks.availability.control_plane.certificates import lasting
+from pytest_k8sha.checks.availability.networking.ingress_certificates import (
     CertificateIssuer,
     IssuerProblem,
 )
+from pytest_k8sha.core.kubernetes.timestamps import parse_timestamp
+from pytest_k8sha.extension import Object, condition, redact_text, value_at
 
 if TYPE_CHECKING:
-    from pytest_k8sha.faults.probes.clients.tls_handshake import Certificate
+    from pytest_k8sha.clusters.kube.transport.tls_handshake import Certificate
 
 ISSUING = timedelta(hours=1)
 """The time allowed for cert-manager to issue a certificate, which is its retry delay after a first failure

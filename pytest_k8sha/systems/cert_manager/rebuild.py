@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.disaster_recovery.backup.rebuild.support import (
+from pytest_k8sha.checks.restore.rebuild.support import (
     Declaration,
     GeneratedSecret,
     RebuildSupport,
@@ -18,7 +18,7 @@ from pytest_k8sha.extension import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
+    from pytest_k8sha.models.backups.objects import ClusterObjects
 
 
 def secret_name(certificate: Object) -> str:

@@ -4,26 +4,26 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.experiments.faults.chaos_mesh.duration import fault_duration
+from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import API_VERSION, GROUP
+from pytest_k8sha.experiments.faults.chaos_mesh.install import is_installed
+from pytest_k8sha.experiments.faults.chaos_mesh.manifest import MeshObject
+from pytest_k8sha.experiments.faults.chaos_mesh.namespaces import map_namespaces
 from pytest_k8sha.extension import ContainerKiller, ManifestEngine, ManifestFormat, PartitionBackend
-from pytest_k8sha.systems.chaos_mesh.duration import fault_duration
-from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION, GROUP
-from pytest_k8sha.systems.chaos_mesh.install import is_installed
-from pytest_k8sha.systems.chaos_mesh.manifest import MeshObject
-from pytest_k8sha.systems.chaos_mesh.namespaces import map_namespaces
 
 if TYPE_CHECKING:
+    from pytest_k8sha.experiments.faults.engine import Partitioner
     from pytest_k8sha.extension import ChaosEngine, Cluster, Object
-    from pytest_k8sha.faults.chaos.engine import Partitioner
 
 
 def _create(cluster: Cluster) -> ChaosEngine:
-    from pytest_k8sha.systems.chaos_mesh.engine import ChaosMesh
+    from pytest_k8sha.experiments.faults.chaos_mesh.engine import ChaosMesh
 
     return ChaosMesh(cluster)
 
 
 def _partitioner(cluster: Cluster) -> Partitioner | None:
-    from pytest_k8sha.systems.chaos_mesh.partitioner import MeshPartitioner
+    from pytest_k8sha.experiments.faults.chaos_mesh.partitioner import MeshPartitioner
 
     if not is_installed(cluster):
         return None
@@ -31,7 +31,7 @@ def _partitioner(cluster: Cluster) -> Partitioner | None:
 
 
 def _kill(cluster: Cluster, pod: Object, container: str) -> None:
-    from pytest_k8sha.systems.chaos_mesh.single_fault import SingleFault
+    from pytest_k8sha.experiments.faults.chaos_mesh.single_fault import SingleFault
 
     fault = SingleFault(
         cluster, pod, "PodChaos", {"action": "container-kill", "containerNames": [container]}

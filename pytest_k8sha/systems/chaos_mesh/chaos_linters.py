@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import ManifestLinter
-from pytest_k8sha.faults.chaos.lint.catalogue import rules_in
-from pytest_k8sha.systems.chaos_mesh.lint import (
+from pytest_k8sha.lint.chaos.catalogue import rules_in
+from pytest_k8sha.lint.chaos.chaos_mesh import (
     application_faults,
     legacy,
     network,
@@ -20,9 +20,9 @@ from pytest_k8sha.systems.chaos_mesh.lint import (
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node
-    from pytest_k8sha.rules.lint.engine.finding import Report
-    from pytest_k8sha.rules.lint.engine.shapes import Bundle
-    from pytest_k8sha.rules.lint.for_systems.chaos_linters import Identity
+    from pytest_k8sha.lint.engine.finding import Report
+    from pytest_k8sha.lint.engine.shapes import Bundle
+    from pytest_k8sha.lint.for_systems.chaos_linters import Identity
 
 MODULES = (objects, legacy, selectors, timing, network, pods, application_faults, orchestration)
 

@@ -15,9 +15,9 @@ from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.verbs import programs
 from pytest_k8sha.core import commands, temporary
 from pytest_k8sha.core.errors import ProgramFailed
+from pytest_k8sha.experiments.faults.chaos_mesh import install
+from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import API_VERSION
 from pytest_k8sha.extension import UsageError, annotations_of, eventually
-from pytest_k8sha.systems.chaos_mesh import install
-from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION
 from pytest_k8sha.systems.helm.releases import sources, values
 from pytest_k8sha.systems.helm.releases.masking import ValueMask
 from pytest_k8sha.systems.helm.releases.runner import helm_environment

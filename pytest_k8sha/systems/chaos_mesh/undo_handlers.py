@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 def _force_recovery(cluster: Cluster, undo: Mapping[str, Any]) -> str:
-    from pytest_k8sha.systems.chaos_mesh.forced_recovery import take_back
+    from pytest_k8sha.experiments.faults.chaos_mesh.forced_recovery import take_back
 
     return take_back(cluster, undo)
 

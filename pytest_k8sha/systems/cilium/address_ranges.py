@@ -10,7 +10,7 @@ from pytest_k8sha.systems.cilium.cluster_mesh import member_of
 from pytest_k8sha.systems.cilium.settings import CONFIG_MAP
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.address_ranges import Reader
+    from pytest_k8sha.models.network.address_ranges import Reader
 
 
 def _cluster_pool(data: dict[str, str]) -> Iterator[AddressRange]:

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.availability.control_sets import REDUNDANCY
+from pytest_k8sha.checks.tenancy.controls import NETWORK_SEGMENTATION
 from pytest_k8sha.core import clock
 from pytest_k8sha.extension import Cause, K8shaError, NotEvaluated, ObjectRef, check
-from pytest_k8sha.rules.address_ranges import cluster_reader
-from pytest_k8sha.rules.lint.for_systems.network_addons import (
+from pytest_k8sha.lint.for_systems.network_addons import (
     UNUSED_POLICY,
     ClusterScope,
     container_of,
     judge_object,
 )
-from pytest_k8sha.rules.workloads.results import require
-from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
-from pytest_k8sha.suites.tenancy.controls import NETWORK_SEGMENTATION
+from pytest_k8sha.models.network.address_ranges import cluster_reader
+from pytest_k8sha.models.workloads.results import require
 from pytest_k8sha.systems.cilium import (
     cluster_mesh,
     node_status,
@@ -26,7 +26,7 @@ from pytest_k8sha.systems.cilium import (
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.fleet import Fleet
-    from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
+    from pytest_k8sha.experiments.federation.plan import Plan
     from pytest_k8sha.extension import Cluster, Judge
 
 REQUIRES = ["kind:ciliumnodes.cilium.io"]

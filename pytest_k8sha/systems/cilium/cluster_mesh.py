@@ -16,13 +16,13 @@ from pytest_k8sha.extension import (
     redact_text,
     value_at,
 )
-from pytest_k8sha.rules.lint.for_systems.network_addons import NOT_SHARED, certainty
-from pytest_k8sha.rules.workloads.objects import subject
+from pytest_k8sha.lint.for_systems.network_addons import NOT_SHARED, certainty
+from pytest_k8sha.models.workloads.objects import subject
 from pytest_k8sha.systems.cilium.settings import CONFIG_MAP, config_maps
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Object, Scope
-    from pytest_k8sha.rules.address_ranges import Reader
+    from pytest_k8sha.models.network.address_ranges import Reader
 
 GLOBAL, SHARED, AFFINITY = (
     f"service.cilium.io/{name}" for name in ("global", "shared", "affinity")

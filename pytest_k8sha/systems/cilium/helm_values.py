@@ -14,7 +14,7 @@ from pytest_k8sha.extension import (
     lint_rule,
     value_at,
 )
-from pytest_k8sha.rules.lint.for_systems.network_addons import (
+from pytest_k8sha.lint.for_systems.network_addons import (
     NO_EFFECT,
     NOT_REDUNDANT,
     NOT_SHARED,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import NetworkAddon, PolicyEffect
-from pytest_k8sha.rules.tenancy.network.addons import specs
+from pytest_k8sha.models.network.addons import specs
 from pytest_k8sha.systems.cilium import policy_evaluation
 from pytest_k8sha.systems.cilium.flow_relays import HUBBLE_RELAY
 from pytest_k8sha.systems.cilium.network_components import OPERATOR

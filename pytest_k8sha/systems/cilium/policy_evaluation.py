@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.kubernetes.conditions import condition
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.extension import NotEvaluated, redact_text
-from pytest_k8sha.rules.tenancy.network.addons import specs
-from pytest_k8sha.rules.tenancy.network.conditions import (
+from pytest_k8sha.models.network.addons import specs
+from pytest_k8sha.models.network.conditions import (
     Atom,
     Comparison,
     Condition,
@@ -34,20 +34,20 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
     selected,
     within,
 )
-from pytest_k8sha.rules.tenancy.network.enforcers import (
+from pytest_k8sha.models.network.enforcers import (
     MALFORMED,
     NetworkPlugin,
     policy_name,
     unknown_fields,
 )
-from pytest_k8sha.rules.tenancy.network.kubernetes_steps import CompiledPolicy, KubernetesPolicies
-from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction, Selector
-from pytest_k8sha.rules.tenancy.network.steps import AllowRule, OrderedRule, Steps, without_source
+from pytest_k8sha.models.network.kubernetes_steps import CompiledPolicy, KubernetesPolicies
+from pytest_k8sha.models.network.policy import DIRECTIONS, Direction, Selector
+from pytest_k8sha.models.network.steps import AllowRule, OrderedRule, Steps, without_source
 from pytest_k8sha.systems.cilium.policy_rules import RULE_LISTS, has_rules_for, rejections
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView
+    from pytest_k8sha.models.network.cluster_view import ClusterView
 
 NAMESPACE = "io.kubernetes.pod.namespace"
 NAMESPACE_LABELS = "io.cilium.k8s.namespace.labels."

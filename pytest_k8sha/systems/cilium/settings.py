@@ -16,7 +16,7 @@ from pytest_k8sha.extension import (
     lint_rule,
     redact_text,
 )
-from pytest_k8sha.rules.lint.for_systems.network_addons import (
+from pytest_k8sha.lint.for_systems.network_addons import (
     NO_EFFECT,
     NOT_SHARED,
     REJECTED,

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from pytest_k8sha.extension import Finding, Object, Scope, lint_rule, value_at
-from pytest_k8sha.rules.lint.for_systems.network_addons import (
+from pytest_k8sha.lint.for_systems.network_addons import (
     LOOPBACK,
     NEVER_READY,
     NOT_REDUNDANT,

@@ -6,15 +6,15 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.disaster_recovery.backup.coverage.objects import is_redacted
-from pytest_k8sha.disaster_recovery.backup.coverage.stores import stores_of
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import Store
+from pytest_k8sha.checks.restore.coverage.stores import stores_of
 from pytest_k8sha.extension import name_of, value_at
+from pytest_k8sha.models.backups.objects import is_redacted
+from pytest_k8sha.models.backups.tools import Store
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
-    from pytest_k8sha.disaster_recovery.backup.rebuild.support import RecoveryInput
+    from pytest_k8sha.checks.restore.rebuild.support import RecoveryInput
     from pytest_k8sha.extension import Object
+    from pytest_k8sha.models.backups.objects import ClusterObjects
 
 PLUGIN = "barman-cloud.cloudnative-pg.io"
 PLUGIN_GROUP = "barmancloud.cnpg.io"

@@ -8,14 +8,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
-    OUTSIDE,
-    RECENT,
-    BackupTool,
-    Coverage,
-    State,
-)
 from pytest_k8sha.extension import labels_of, name_of, value_at
+from pytest_k8sha.models.backups.tools import OUTSIDE, RECENT, BackupTool, Coverage, State
 from pytest_k8sha.systems.cloudnativepg.archives import archive_of
 from pytest_k8sha.systems.cloudnativepg.checks import (
     FAILED_PHASES,
@@ -25,9 +19,9 @@ from pytest_k8sha.systems.cloudnativepg.checks import (
 from pytest_k8sha.systems.cloudnativepg.recovery_points import ScheduledBackup
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
     from pytest_k8sha.extension import Object
+    from pytest_k8sha.models.backups.claims import Claim
+    from pytest_k8sha.models.backups.objects import ClusterObjects
 
 CLUSTER = "cnpg.io/cluster"
 """The label of a claim that names its Cluster."""

@@ -7,7 +7,6 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.changes import reconciled_by
-from pytest_k8sha.disaster_recovery.backup.coverage.objects import REDACTED, is_redacted
 from pytest_k8sha.extension import (
     Finding,
     Object,
@@ -15,13 +14,12 @@ from pytest_k8sha.extension import (
     owner_of,
     value_at,
 )
+from pytest_k8sha.models.backups.objects import REDACTED, is_redacted
 from pytest_k8sha.systems.cloudnativepg.archives import Archive, archive_of, recovered_archive
 from pytest_k8sha.systems.cloudnativepg.replicas import is_replica
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.rebuild.support import (
-        RecoveryInput,
-    )
+    from pytest_k8sha.checks.restore.rebuild.support import RecoveryInput
 
 GROUP = "postgresql.cnpg.io"
 SKIP_CHECK = "cnpg.io/skipEmptyWalArchiveCheck"

@@ -10,9 +10,10 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.availability.stateful.storage import BACKUP_CONTROLS
+from pytest_k8sha.checks.restore.schedules import allowed_age, describe
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.durations import DAY
-from pytest_k8sha.disaster_recovery.backup.schedules import allowed_age, describe
 from pytest_k8sha.extension import (
     ApiError,
     Cause,
@@ -25,9 +26,8 @@ from pytest_k8sha.extension import (
     redact_text,
     value_at,
 )
-from pytest_k8sha.rules.workloads.inventory import is_judged
-from pytest_k8sha.rules.workloads.model import age
-from pytest_k8sha.suites.availability.stateful.storage import BACKUP_CONTROLS
+from pytest_k8sha.models.workloads.inventory import is_judged
+from pytest_k8sha.models.workloads.model import age
 from pytest_k8sha.systems.cloudnativepg.archives import PLUGIN
 
 if TYPE_CHECKING:

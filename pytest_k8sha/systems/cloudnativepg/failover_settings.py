@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.extension import K8shaError
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
+    from pytest_k8sha.experiments.databases.pod_database import PodDatabase
     from pytest_k8sha.extension import Object, Replication
 
 DEFAULT_LEASE = 15

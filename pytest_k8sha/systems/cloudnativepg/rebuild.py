@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.disaster_recovery.backup.rebuild.support import (
+from pytest_k8sha.checks.restore.rebuild.support import (
     Declaration,
     NeededObject,
     RebuildSupport,
@@ -29,7 +29,7 @@ from pytest_k8sha.systems.cloudnativepg.archives import Archive, archive_of, rec
 from pytest_k8sha.systems.cloudnativepg.bootstrap import GROUP
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
+    from pytest_k8sha.models.backups.objects import ClusterObjects
 
 _ROLE = "full-recovery"
 _INSTANCE_LABELS = {

@@ -7,22 +7,19 @@ from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.restore.coverage.changes import BackupInput, change_since
+from pytest_k8sha.checks.restore.coverage.creation import awaiting_first_backup, is_recreated
+from pytest_k8sha.checks.restore.coverage.obstacles import Obstacle, missing_secret
+from pytest_k8sha.checks.restore.coverage.recency import Recency, recency
+from pytest_k8sha.checks.restore.coverage.stores import stores_of
 from pytest_k8sha.core.durations import HOUR
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.core.text import listed
-from pytest_k8sha.disaster_recovery.backup.coverage.changes import BackupInput, change_since
-from pytest_k8sha.disaster_recovery.backup.coverage.creation import (
-    awaiting_first_backup,
-    is_recreated,
-)
-from pytest_k8sha.disaster_recovery.backup.coverage.objects import is_redacted
-from pytest_k8sha.disaster_recovery.backup.coverage.obstacles import Obstacle, missing_secret
-from pytest_k8sha.disaster_recovery.backup.coverage.recency import Recency, recency
-from pytest_k8sha.disaster_recovery.backup.coverage.stores import stores_of
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import OUTSIDE, Coverage, State, Store
 from pytest_k8sha.extension import annotations_of, condition, name_of, value_at
+from pytest_k8sha.models.backups.objects import is_redacted
+from pytest_k8sha.models.backups.tools import OUTSIDE, Coverage, State, Store
 from pytest_k8sha.systems.cloudnativepg.archives import (
     PLUGIN,
     Archive,
@@ -45,9 +42,9 @@ from pytest_k8sha.systems.cloudnativepg.checks import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
     from pytest_k8sha.extension import Object
+    from pytest_k8sha.models.backups.claims import Claim
+    from pytest_k8sha.models.backups.objects import ClusterObjects
 
 _REPAIR = "correct what the status of the Cluster's Backups or the operator's log reports, and create a Backup"
 _THEN_BACK_UP = "then create a Backup"

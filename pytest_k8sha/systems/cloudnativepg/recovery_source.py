@@ -6,12 +6,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.conditions import is_condition_false
-from pytest_k8sha.disaster_recovery.backup.coverage.objects import (
-    REDACTED,
-    ClusterObjects,
-    is_redacted,
-)
 from pytest_k8sha.extension import Inconclusive, NotEvaluated, name_of, value_at
+from pytest_k8sha.models.backups.objects import REDACTED, ClusterObjects, is_redacted
 from pytest_k8sha.systems.cloudnativepg.archives import archive_of
 from pytest_k8sha.systems.cloudnativepg.checks import ARCHIVING, GROUP
 

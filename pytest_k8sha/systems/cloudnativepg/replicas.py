@@ -6,16 +6,12 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.disaster_recovery.multicluster.replicas.model import (
-    DeclaredDatabase,
-    PasswordRef,
-    ReplicaReader,
-)
+from pytest_k8sha.checks.failover.replicas.model import DeclaredDatabase, PasswordRef, ReplicaReader
 from pytest_k8sha.extension import name_of, value_at
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
     from pytest_k8sha.extension import Object
+    from pytest_k8sha.models.backups.objects import ClusterObjects
 
 _NAME = "CloudNativePG"
 _SOURCE_FIELDS = (

@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.tenancy.controls import ACCESS_CONTROL
 from pytest_k8sha.core.kubernetes.conditions import is_condition_false, is_outdated
 from pytest_k8sha.extension import Cause, Inconclusive, check, condition, value_at
-from pytest_k8sha.rules.lint.for_systems.guest_rules import FRAGILE, UNUSABLE, at, judge_objects
-from pytest_k8sha.rules.workloads.controls import REDUNDANCY
-from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL
+from pytest_k8sha.lint.for_systems.guest_rules import FRAGILE, UNUSABLE, at, judge_objects
+from pytest_k8sha.models.workloads.controls import REDUNDANCY
 from pytest_k8sha.systems.cluster_api import GROUP, lint_rules
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Finding, Judge, Object, Scope
-    from pytest_k8sha.rules.lint.declarations import ObjectRules
+    from pytest_k8sha.lint.declarations import ObjectRules
 
 
 def _available(cluster: Object, _: Scope) -> Iterator[Finding]:

@@ -17,8 +17,8 @@ from pytest_k8sha.extension import (
     selects,
     value_at,
 )
-from pytest_k8sha.rules.lint.declarations import by_kind
-from pytest_k8sha.rules.lint.for_systems.guest_rules import (
+from pytest_k8sha.lint.declarations import by_kind
+from pytest_k8sha.lint.for_systems.guest_rules import (
     FRAGILE,
     NOT_CONFINED,
     UNUSABLE,

@@ -6,11 +6,11 @@ from contextlib import AbstractContextManager, nullcontext
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import GuestModel
-from pytest_k8sha.rules.tenancy.guests.access import Access
+from pytest_k8sha.models.tenants.guests.access import Access
 from pytest_k8sha.systems.cluster_api import GROUP
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.tenancy.guests.model import Guest
+    from pytest_k8sha.models.tenants.guests.model import Guest
 
 
 class ClusterApiModel(GuestModel):

@@ -18,7 +18,7 @@ from pytest_k8sha.extension import (
     selects,
     value_at,
 )
-from pytest_k8sha.rules.lint.for_systems.mistakes import IGNORED
+from pytest_k8sha.lint.for_systems.mistakes import IGNORED
 from pytest_k8sha.systems.cluster_autoscaler import PRIORITIES
 
 if TYPE_CHECKING:

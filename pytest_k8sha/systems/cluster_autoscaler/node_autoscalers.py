@@ -12,8 +12,8 @@ from pytest_k8sha.core.kubernetes import node_affinity, taints
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.extension import Finding, NodeAutoscaler, Object, annotations_of
-from pytest_k8sha.rules.workloads.cluster_nodes import node_roles
-from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import Growth
+from pytest_k8sha.models.nodes import node_roles
+from pytest_k8sha.models.nodes.node_autoscalers import Growth
 
 STATUS = "cluster-autoscaler-status"
 TO_BE_DELETED = "ToBeDeletedByClusterAutoscaler"

@@ -1,7 +1,7 @@
 """The pods that ask Cluster Autoscaler to treat them like those of a DaemonSet."""
 
 from pytest_k8sha.extension import Object, annotations_of, owner_of
-from pytest_k8sha.rules.workloads.cluster_nodes.node_bound_pods import NodeBoundPods
+from pytest_k8sha.models.nodes.node_bound_pods import NodeBoundPods
 
 _ANNOTATION = "cluster-autoscaler.kubernetes.io/daemonset-pod"
 _BUILT_IN_CONTROLLERS = ("DaemonSet", "Job", "ReplicaSet", "ReplicationController", "StatefulSet")

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from functools import partial
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.failover.service_dns import NETWORK_CONTROLS
 from pytest_k8sha.extension import (
     Cause,
     NotEvaluated,
@@ -18,9 +19,8 @@ from pytest_k8sha.extension import (
     resource_check,
     value_at,
 )
-from pytest_k8sha.rules.workloads.model import require, subject
-from pytest_k8sha.rules.workloads.ready_replicas import ready_replicas
-from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
+from pytest_k8sha.models.workloads.model import require, subject
+from pytest_k8sha.models.workloads.ready_replicas import ready_replicas
 from pytest_k8sha.systems.consul import API_VERSION, GROUP, entries
 
 if TYPE_CHECKING:

@@ -17,7 +17,7 @@ from pytest_k8sha.extension import (
     name_of,
     value_at,
 )
-from pytest_k8sha.rules.lint.validation import UNKNOWN
+from pytest_k8sha.lint.validation import UNKNOWN
 from pytest_k8sha.systems.consul import GROUP
 from pytest_k8sha.systems.consul.entries import exports_to_peers
 

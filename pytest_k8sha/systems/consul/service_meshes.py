@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.experiments.meshes.mesh import CALLERS, SERVER
 from pytest_k8sha.extension import (
     ClusterFailover,
     Enrollment,
@@ -19,7 +20,6 @@ from pytest_k8sha.extension import (
     name_of,
     value_at,
 )
-from pytest_k8sha.faults.meshes.mesh import CALLERS, SERVER
 from pytest_k8sha.systems.consul import API_VERSION, GROUP
 from pytest_k8sha.systems.consul.entries import exports_to_peers
 

@@ -7,26 +7,18 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.restore.coverage.creation import awaiting_first_backup, is_recreated
+from pytest_k8sha.checks.restore.coverage.recency import recency
+from pytest_k8sha.checks.restore.coverage.stores import stores_of
 from pytest_k8sha.core.durations import DAY, HOUR
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.disaster_recovery.backup.coverage.creation import (
-    awaiting_first_backup,
-    is_recreated,
-)
-from pytest_k8sha.disaster_recovery.backup.coverage.recency import recency
-from pytest_k8sha.disaster_recovery.backup.coverage.stores import stores_of
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
-    RECENT,
-    BackupTool,
-    Coverage,
-    State,
-)
 from pytest_k8sha.extension import is_being_deleted, name_of, value_at
+from pytest_k8sha.models.backups.tools import RECENT, BackupTool, Coverage, State
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
     from pytest_k8sha.extension import Object
+    from pytest_k8sha.models.backups.claims import Claim
+    from pytest_k8sha.models.backups.objects import ClusterObjects
 
 
 def _coverage(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Coverage]:

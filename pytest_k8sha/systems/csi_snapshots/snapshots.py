@@ -5,11 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.restore.controls import BACKUP
+from pytest_k8sha.checks.restore.coverage.creation import created_at, is_newer
+from pytest_k8sha.checks.restore.volumes import ClaimSource
 from pytest_k8sha.core.durations import HOUR, format_hours
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
-from pytest_k8sha.disaster_recovery.backup.coverage.creation import created_at, is_newer
-from pytest_k8sha.disaster_recovery.backup.plan import Plan, VolumePlan, aged
+from pytest_k8sha.experiments.backups.plan import Plan, VolumePlan, aged
+from pytest_k8sha.experiments.probes.cluster_health.control_plane import server_time
 from pytest_k8sha.extension import (
     Cause,
     NotEvaluated,
@@ -20,9 +23,6 @@ from pytest_k8sha.extension import (
     name_of,
     redact_text,
 )
-from pytest_k8sha.faults.probes.cluster_health.control_plane import server_time
-from pytest_k8sha.suites.restore.controls import BACKUP
-from pytest_k8sha.suites.restore.volumes import ClaimSource
 from pytest_k8sha.systems.csi_snapshots.backup_tools import taken_at
 
 if TYPE_CHECKING:

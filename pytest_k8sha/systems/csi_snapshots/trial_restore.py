@@ -5,12 +5,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.restore import volumes
+from pytest_k8sha.checks.restore.controls import RESTORE
+from pytest_k8sha.checks.restore.volumes import RESTORED, SOURCE
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.reason_code import MissingPrerequisite, ReasonCode
-from pytest_k8sha.disaster_recovery.backup import helper_pod
-from pytest_k8sha.disaster_recovery.backup.helper_pod import claim_like, temporary_object
-from pytest_k8sha.disaster_recovery.backup.volumes import file_digests
+from pytest_k8sha.experiments.backups import helper_pod
+from pytest_k8sha.experiments.backups.helper_pod import claim_like, temporary_object
+from pytest_k8sha.experiments.backups.volumes import file_digests
 from pytest_k8sha.extension import (
     Cause,
     Inconclusive,
@@ -22,13 +25,10 @@ from pytest_k8sha.extension import (
     redact_text,
     value_at,
 )
-from pytest_k8sha.suites.restore import volumes
-from pytest_k8sha.suites.restore.controls import RESTORE
-from pytest_k8sha.suites.restore.volumes import RESTORED, SOURCE
 from pytest_k8sha.systems.csi_snapshots.snapshots import API
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.plan import Plan, VolumePlan
+    from pytest_k8sha.experiments.backups.plan import Plan, VolumePlan
     from pytest_k8sha.extension import Cluster, Judge, Object
 
 

@@ -13,7 +13,7 @@ from pytest_k8sha.core.text import listed
 from pytest_k8sha.extension import Finding, Object
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.model import Inventory
+    from pytest_k8sha.models.workloads.model import Inventory
 
 AGENT = "aws-node"
 _MORE_ADDRESSES = ("ENABLE_PREFIX_DELEGATION", "ENABLE_IPv6", "ENABLE_POD_ENI")

@@ -6,10 +6,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.backup.outcome.waiting import await_outcome, read_state
-from pytest_k8sha.disaster_recovery.backup.plan import EtcdPlan
 from pytest_k8sha.drills.context import StepOutcome
 from pytest_k8sha.drills.step_kinds.restore_outcome import with_findings
+from pytest_k8sha.experiments.backups.outcome.waiting import await_outcome, read_state
+from pytest_k8sha.experiments.backups.plan import EtcdPlan
 from pytest_k8sha.systems.etcd.gateway import Gateway
 from pytest_k8sha.systems.etcd.restore import new_snapshot, restorable, restore_members
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.availability import control_sets
+from pytest_k8sha.checks.availability.control_plane.etcd import Look, judge_voters, look
 from pytest_k8sha.core import commands
 from pytest_k8sha.extension import Cause, Finding, ObjectRef, check
-from pytest_k8sha.suites.availability import control_sets
-from pytest_k8sha.suites.availability.control_plane.etcd import Look, judge_voters, look
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Judge

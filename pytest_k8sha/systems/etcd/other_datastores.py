@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import annotations_of, labels_of, value_at
-from pytest_k8sha.rules.workloads.cluster_nodes import node_roles
+from pytest_k8sha.models.nodes import node_roles
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Object

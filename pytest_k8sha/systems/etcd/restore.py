@@ -15,9 +15,17 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.local import sealing
 from pytest_k8sha.core import clock
-from pytest_k8sha.disaster_recovery.backup.outcome.waiting import await_outcome, read_state
-from pytest_k8sha.disaster_recovery.backup.plan import BUMP, EtcdPlan
-from pytest_k8sha.disaster_recovery.backup.reliability import Rta
+from pytest_k8sha.experiments.backups.outcome.waiting import await_outcome, read_state
+from pytest_k8sha.experiments.backups.plan import BUMP, EtcdPlan
+from pytest_k8sha.experiments.backups.reliability import Rta
+from pytest_k8sha.experiments.probes.api import apiread
+from pytest_k8sha.experiments.probes.availability import Probe, availability
+from pytest_k8sha.experiments.probes.cluster_health import canary, control_plane
+from pytest_k8sha.experiments.probes.interval import Interval
+from pytest_k8sha.experiments.probes.sample import RequestOutcome
+from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
+from pytest_k8sha.experiments.writes.data_loss.stores import ConfigMapStore
+from pytest_k8sha.experiments.writes.data_loss.writer import LedgerWriter
 from pytest_k8sha.extension import (
     Finding,
     Inconclusive,
@@ -29,14 +37,6 @@ from pytest_k8sha.extension import (
     name_of,
     nonce,
 )
-from pytest_k8sha.faults.probes.api import apiread
-from pytest_k8sha.faults.probes.availability import Probe, availability
-from pytest_k8sha.faults.probes.cluster_health import canary, control_plane
-from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
-from pytest_k8sha.faults.probes.data_loss.stores import ConfigMapStore
-from pytest_k8sha.faults.probes.data_loss.writer import LedgerWriter
-from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.faults.probes.sample import RequestOutcome
 from pytest_k8sha.systems.etcd import (
     content,
     foreign_snapshot,
@@ -53,9 +53,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.providers.base import Storage, Tools
     from pytest_k8sha.core.safety.journal import Journal
+    from pytest_k8sha.experiments.probes.outage import Fault, Outage
+    from pytest_k8sha.experiments.writes.data_loss.loss import Loss
     from pytest_k8sha.extension import Cluster, Object
-    from pytest_k8sha.faults.probes.data_loss.loss import Loss
-    from pytest_k8sha.faults.probes.outage import Fault, Outage
     from pytest_k8sha.systems.etcd.workloads import Pods
 
 BEFORE, AFTER = 10, 10

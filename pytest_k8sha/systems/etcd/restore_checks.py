@@ -4,9 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.restore.controls import BACKUP, CLUSTER_RESTORE
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.reason_code import MissingPrerequisite, ReasonCode
-from pytest_k8sha.disaster_recovery.backup import reliability
+from pytest_k8sha.core.verdicts.judge import about
+from pytest_k8sha.experiments.backups import reliability
+from pytest_k8sha.experiments.probes.cluster_health import control_plane
+from pytest_k8sha.experiments.probes.interval import Interval
+from pytest_k8sha.experiments.probes.thresholds import check_age, within
+from pytest_k8sha.experiments.writes.data_loss import loss
 from pytest_k8sha.extension import (
     ApiError,
     Cause,
@@ -15,16 +21,10 @@ from pytest_k8sha.extension import (
     WaitTimeout,
     check,
 )
-from pytest_k8sha.faults.probes.cluster_health import control_plane
-from pytest_k8sha.faults.probes.data_loss import loss
-from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.faults.probes.thresholds import check_age, within
-from pytest_k8sha.rules.judge import about
-from pytest_k8sha.suites.restore.controls import BACKUP, CLUSTER_RESTORE
 from pytest_k8sha.systems.etcd import snapshot_time
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.plan import EtcdPlan, Objectives, Plan
+    from pytest_k8sha.experiments.backups.plan import EtcdPlan, Objectives, Plan
     from pytest_k8sha.extension import Cluster, Judge
     from pytest_k8sha.systems.etcd.restore_result import Drill, ExaminedSnapshot
 

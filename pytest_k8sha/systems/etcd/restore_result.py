@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.etcd import KeyValue, WatchEnd
-    from pytest_k8sha.disaster_recovery.backup.reliability import Rta
+    from pytest_k8sha.experiments.backups.reliability import Rta
+    from pytest_k8sha.experiments.probes.interval import Interval
+    from pytest_k8sha.experiments.writes.data_loss.loss import Loss
     from pytest_k8sha.extension import Finding, K8shaError
-    from pytest_k8sha.faults.probes.data_loss.loss import Loss
-    from pytest_k8sha.faults.probes.interval import Interval
     from pytest_k8sha.systems.etcd import content, snapshot
 
 

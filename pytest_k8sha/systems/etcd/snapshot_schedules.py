@@ -6,20 +6,20 @@ import re
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.restore.controls import BACKUP
+from pytest_k8sha.checks.restore.coverage.cronjobs import NAMED
+from pytest_k8sha.checks.restore.coverage.jobs.inputs import change_since_success
+from pytest_k8sha.checks.restore.coverage.recency import recency
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.kubernetes.flags import command_line
 from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, name_of, value_at
-from pytest_k8sha.disaster_recovery.backup.coverage.cronjobs import NAMED
-from pytest_k8sha.disaster_recovery.backup.coverage.jobs.inputs import change_since_success
-from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
-from pytest_k8sha.disaster_recovery.backup.coverage.recency import recency
 from pytest_k8sha.extension import Cause, Finding, ObjectRef, check
-from pytest_k8sha.rules.workloads.cluster_nodes import node_roles
-from pytest_k8sha.suites.restore.controls import BACKUP
+from pytest_k8sha.models.backups.objects import ClusterObjects
+from pytest_k8sha.models.nodes import node_roles
 from pytest_k8sha.systems.etcd import other_datastores
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.plan import RestorePlan
+    from pytest_k8sha.experiments.backups.plan import RestorePlan
     from pytest_k8sha.extension import Cluster, Judge, Object
 
 _ETCD = ObjectRef.for_name("etcd")

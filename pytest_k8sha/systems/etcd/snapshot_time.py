@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import protobuf
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
+from pytest_k8sha.experiments.probes.interval import Interval
 from pytest_k8sha.extension import Inconclusive
-from pytest_k8sha.faults.probes.interval import Interval
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.etcd import KeyValue

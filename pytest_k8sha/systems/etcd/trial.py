@@ -12,7 +12,7 @@ from pytest_k8sha.clusters.kube.etcd import Etcd, EtcdAccess
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import ProgramFailed
 from pytest_k8sha.core.runtime import processes
-from pytest_k8sha.disaster_recovery.backup.plan import BUMP
+from pytest_k8sha.experiments.backups.plan import BUMP
 from pytest_k8sha.extension import EnvironmentFailure, Impact, Inconclusive, K8shaError, eventually
 from pytest_k8sha.systems.etcd.gateway import Gateway
 

@@ -7,12 +7,12 @@ from dataclasses import dataclass
 from itertools import combinations, product
 from typing import TYPE_CHECKING, NamedTuple
 
+from pytest_k8sha.checks.failover.addresses import judge_mistakes, read_all
+from pytest_k8sha.checks.failover.service_dns import NETWORK_CONTROLS
 from pytest_k8sha.core.errors import SystemAbsent
-from pytest_k8sha.disaster_recovery.failover import plan as failover_plan
+from pytest_k8sha.experiments.failover import plan as failover_plan
 from pytest_k8sha.extension import Cause, NotEvaluated, ObjectRef, Scope, annotations_of, check
-from pytest_k8sha.rules.workloads.ready_replicas import ready_replicas
-from pytest_k8sha.suites.failover.addresses import judge_mistakes, read_all
-from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
+from pytest_k8sha.models.workloads.ready_replicas import ready_replicas
 from pytest_k8sha.systems.external_dns import records
 from pytest_k8sha.systems.external_dns.lint_rules import (
     PER_CLUSTER,
@@ -21,8 +21,8 @@ from pytest_k8sha.systems.external_dns.lint_rules import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
     from pytest_k8sha.extension import Cluster, Judge
+    from pytest_k8sha.models.fleet.overview import Overview
     from pytest_k8sha.plugin.session import Session
     from pytest_k8sha.systems.external_dns.records import Controller, Record
 

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.extension import WorkloadOperator, owner_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.indexes import Indexes
-    from pytest_k8sha.rules.workloads.workload import Workload
+    from pytest_k8sha.models.workloads.indexes import Indexes
+    from pytest_k8sha.models.workloads.workload import Workload
 
 FLAGGER_CANARY = ("flagger.app", "Canary")
 

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.durations import HOUR, seconds
-from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
-from pytest_k8sha.extension import Cause, Problem, check, condition, value_at
-from pytest_k8sha.suites.failover.federation_objects import (
+from pytest_k8sha.checks.failover.federation_objects import (
     NoStatus,
     judge_objects,
     require_recent,
     unmet,
 )
+from pytest_k8sha.core.durations import HOUR, seconds
+from pytest_k8sha.experiments.federation.propagation import CHANGE_CONTROLS
+from pytest_k8sha.extension import Cause, Problem, check, condition, value_at
 from pytest_k8sha.systems.flux.lint_rules import KUSTOMIZE, RULES
 
 if TYPE_CHECKING:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.disaster_recovery.multicluster.git_engine import GitEngine
-from pytest_k8sha.disaster_recovery.multicluster.hub import Placement, hub_object
+from pytest_k8sha.experiments.federation.git_engine import GitEngine
+from pytest_k8sha.experiments.federation.hub import Placement, hub_object
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Object

@@ -13,7 +13,7 @@ from pytest_k8sha.extension import (
     name_of,
     value_at,
 )
-from pytest_k8sha.rules.lint.for_systems.federation import NOT_PLACED, REJECTED
+from pytest_k8sha.lint.for_systems.federation import NOT_PLACED, REJECTED
 
 KUSTOMIZE = "kustomize.toolkit.fluxcd.io"
 HELM = "helm.toolkit.fluxcd.io"

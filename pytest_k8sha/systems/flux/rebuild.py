@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.changes import reconciled_by
-from pytest_k8sha.disaster_recovery.backup.rebuild.support import (
+from pytest_k8sha.checks.restore.rebuild.support import (
     AppliedObjects,
     Declaration,
     NeededObject,
@@ -15,6 +14,7 @@ from pytest_k8sha.disaster_recovery.backup.rebuild.support import (
     Use,
     secret_beside,
 )
+from pytest_k8sha.clusters.kube.changes import reconciled_by
 from pytest_k8sha.extension import (
     Object,
     ObjectRef,
@@ -22,7 +22,7 @@ from pytest_k8sha.extension import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
+    from pytest_k8sha.models.backups.objects import ClusterObjects
 
 _SOURCES = {
     "GitRepository": "Git server",

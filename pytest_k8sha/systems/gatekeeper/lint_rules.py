@@ -14,7 +14,7 @@ from pytest_k8sha.extension import (
     name_of,
     value_at,
 )
-from pytest_k8sha.rules.lint.tenants.rules import POLICY_GAP, POLICY_NOT_LOADED
+from pytest_k8sha.lint.tenants.rules import POLICY_GAP, POLICY_NOT_LOADED
 from pytest_k8sha.systems.gatekeeper.admission_engines import GROUP
 
 TEMPLATES = "templates.gatekeeper.sh", "ConstraintTemplate"

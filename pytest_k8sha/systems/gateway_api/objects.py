@@ -16,7 +16,7 @@ from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.core.kubernetes.selectors import label_keys, text
 from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.extension import ApiError, Finding, Inconclusive, Object, ObjectRef, selects
-from pytest_k8sha.rules.workloads.model import subject
+from pytest_k8sha.models.workloads.model import subject
 
 GROUP = "gateway.networking.k8s.io"
 HOSTNAME_ROUTES = ("HTTPRoute", "GRPCRoute", "TLSRoute")

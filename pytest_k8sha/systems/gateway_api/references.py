@@ -10,7 +10,7 @@ from pytest_k8sha.core.kubernetes.conditions import is_condition_outdated
 from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.core.kubernetes.ports import protocol_of
 from pytest_k8sha.extension import Finding, Inconclusive, redact_text
-from pytest_k8sha.rules.workloads.model import subject
+from pytest_k8sha.models.workloads.model import subject
 from pytest_k8sha.systems.gateway_api.objects import (
     GROUP,
     PARENTS,

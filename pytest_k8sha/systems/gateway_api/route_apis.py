@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.availability.networking.route_controllers import RouteControllers
 from pytest_k8sha.extension import RouteAPI
-from pytest_k8sha.rules.workloads import inventory
-from pytest_k8sha.rules.workloads.networking.route_controllers import RouteControllers
+from pytest_k8sha.models.workloads import inventory
 from pytest_k8sha.systems.gateway_api.objects import GROUP, ROUTES, GatewayObjects, skipped_routes
 from pytest_k8sha.systems.gateway_api.references import references
 from pytest_k8sha.systems.gateway_api.served_gateways import served_gateways

@@ -9,13 +9,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.tenancy.admission.admission_policies import refused
+from pytest_k8sha.checks.tenancy.forbidden_requests import Attempt, positive_control
 from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.extension import Inconclusive, name_of, nonce
-from pytest_k8sha.rules.tenancy.permissions.writers import report_no_writer, writer
-from pytest_k8sha.rules.tenancy.subjects import about_namespace
-from pytest_k8sha.rules.workloads.model import subject
-from pytest_k8sha.suites.tenancy.admission.admission_policies import refused
-from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, positive_control
+from pytest_k8sha.models.rbac.writers import report_no_writer, writer
+from pytest_k8sha.models.tenants.subjects import about_namespace
+from pytest_k8sha.models.workloads.model import subject
 from pytest_k8sha.systems.gateway_api.objects import (
     GROUP,
     HOSTNAME_ROUTES,

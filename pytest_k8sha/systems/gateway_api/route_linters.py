@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.workloads.model import subject
+from pytest_k8sha.models.workloads.model import subject
 from pytest_k8sha.systems.gateway_api import references
 from pytest_k8sha.systems.gateway_api.objects import GROUP, GatewayObjects
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Finding, Object
-    from pytest_k8sha.rules.lint.manifest_set import ManifestSet
+    from pytest_k8sha.lint.manifest_set import ManifestSet
 
 
 def _lint_references(applied: ManifestSet) -> Iterator[Finding]:

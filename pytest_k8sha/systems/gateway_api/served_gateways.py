@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.availability.networking.route_controllers import ServedObject
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.extension import Inconclusive, ObjectRef, condition, value_at
-from pytest_k8sha.rules.workloads.networking.route_controllers import ServedObject
 from pytest_k8sha.systems.gateway_api.objects import GROUP
 
 if TYPE_CHECKING:

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.availability.networking.ingress_certificates import TlsHost
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.extension import Finding, Inconclusive
-from pytest_k8sha.suites.availability.networking.ingress_certificates import TlsHost
 from pytest_k8sha.systems.gateway_api import objects
 from pytest_k8sha.systems.gateway_api.route_apis import gateway_objects
 

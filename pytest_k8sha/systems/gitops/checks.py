@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.restore.controls import BACKUP
 from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
 from pytest_k8sha.extension import Cause, check
-from pytest_k8sha.suites.restore.controls import BACKUP
+from pytest_k8sha.models.backups.objects import ClusterObjects
 from pytest_k8sha.systems.gitops.first_sync.model import SYNC_KINDS
 
 if TYPE_CHECKING:

@@ -7,15 +7,15 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.extension import LintRules, Rule, lint_rule
-from pytest_k8sha.rules.lint.engine.finding import LintFinding, Severity
-from pytest_k8sha.rules.lint.sources.unrendered import parsed, text_of
+from pytest_k8sha.lint.engine.finding import LintFinding, Severity
+from pytest_k8sha.lint.sources.unrendered import parsed, text_of
 from pytest_k8sha.systems.gitops.first_sync import analysis, argo_cd, repository
 from pytest_k8sha.systems.gitops.first_sync.bootstrap import BootstrapFiles
 from pytest_k8sha.systems.gitops.first_sync.model import APPLICATION, MALFORMED, Resource
 from pytest_k8sha.systems.gitops.first_sync.problems import DEPENDENCY_CYCLE, SyncProblem
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.lint.sources.files import Texts
+    from pytest_k8sha.lint.sources.files import Texts
     from pytest_k8sha.systems.gitops.first_sync.model import Installation
 
 FIRST_SYNC = Rule(

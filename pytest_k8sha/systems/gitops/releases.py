@@ -7,12 +7,7 @@ from typing import Any
 
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.extension import ReleaseKind
-from pytest_k8sha.rules.lint.sources.renderers import (
-    LocalReleaseKind,
-    Objects,
-    OptionalFile,
-    Release,
-)
+from pytest_k8sha.lint.sources.renderers import LocalReleaseKind, Objects, OptionalFile, Release
 
 BOOTSTRAP = "flux-system"
 """The GitRepository that ``flux bootstrap`` creates for the repository itself."""

@@ -1,7 +1,7 @@
 """The balloon pods, which reserve the part of a resizable node that its machine does not currently have."""
 
 from pytest_k8sha.extension import Object, name_of
-from pytest_k8sha.rules.workloads.cluster_nodes.node_bound_pods import NodeBoundPods
+from pytest_k8sha.models.nodes.node_bound_pods import NodeBoundPods
 
 
 def _is_balloon(pod: Object) -> bool:

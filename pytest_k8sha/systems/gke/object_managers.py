@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import ObjectManager
-from pytest_k8sha.rules.workloads.managers import add_on_mode
-from pytest_k8sha.rules.workloads.namespaces import is_managed
+from pytest_k8sha.models.workloads.managers import add_on_mode
+from pytest_k8sha.models.workloads.namespaces import is_managed
 from pytest_k8sha.systems.gke import GKE
 
 if TYPE_CHECKING:

@@ -18,7 +18,7 @@ from pytest_k8sha.core import files
 from pytest_k8sha.extension import UsageError
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.failover.plan import Gate
+    from pytest_k8sha.experiments.failover.plan import Gate
 
 DRIFT = 1.01
 """The clocks of two machines drift apart by far less than 1 % (RFC 5905 assumes 15 ppm)."""

@@ -19,8 +19,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.network import http_request
-from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
-from pytest_k8sha.disaster_recovery.failover.mechanisms.base import SwitchRefused
+from pytest_k8sha.experiments.failover.http_server import Request, Response, Server
+from pytest_k8sha.experiments.failover.mechanisms.base import SwitchRefused
 from pytest_k8sha.extension import EnvironmentFailure, K8shaError, UsageError
 from pytest_k8sha.systems.haproxy import proxy as haproxy
 from pytest_k8sha.systems.haproxy.arbiter import Arbiter, Memory
@@ -28,7 +28,7 @@ from pytest_k8sha.systems.haproxy.failover_mechanisms import credentials
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.runtime import processes
-    from pytest_k8sha.disaster_recovery.failover.plan import Plan
+    from pytest_k8sha.experiments.failover.plan import Plan
 
 _NOTIFY_TIMEOUT = 2.0
 """Timeout in seconds for telling a member to acquire the lease. If that fails, it does so by itself."""

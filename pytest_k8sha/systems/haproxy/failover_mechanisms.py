@@ -7,12 +7,12 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.disaster_recovery.failover.mechanisms.commands import Ordered
-from pytest_k8sha.disaster_recovery.failover.plan import Gate, Orders, secret_file_problem
+from pytest_k8sha.experiments.failover.mechanisms.commands import Ordered
+from pytest_k8sha.experiments.failover.plan import Gate, Orders, secret_file_problem
 from pytest_k8sha.extension import MechanismKind
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.failover.plan import Plan, Problem
+    from pytest_k8sha.experiments.failover.plan import Plan, Problem
     from pytest_k8sha.extension import Cluster
 
 

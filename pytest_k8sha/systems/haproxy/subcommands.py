@@ -28,7 +28,7 @@ from pytest_k8sha.core.runtime.signals import Interruption
 def gate(plan: Path, *, config: bool, state: Path | None) -> None:
     """Run the reference mechanism of a PLAN until interrupted: health checks, failover and fencing with HAProxy."""
     from pytest_k8sha.cli import console
-    from pytest_k8sha.disaster_recovery.failover import plan as plans
+    from pytest_k8sha.experiments.failover import plan as plans
     from pytest_k8sha.extension import EnvironmentFailure
     from pytest_k8sha.systems.haproxy import proxy as haproxy
     from pytest_k8sha.systems.haproxy.controller import Gatekeeper

@@ -16,13 +16,13 @@ from itertools import islice
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Rule, TextFormat, formats_in, lint_rule
-from pytest_k8sha.rules.lint.for_systems.network_rules import PASSWORD, SYNTAX
+from pytest_k8sha.lint.for_systems.network_rules import PASSWORD, SYNTAX
 from pytest_k8sha.systems.haproxy import config
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.engine.finding import Severity
-    from pytest_k8sha.rules.lint.for_systems.text_files import TextFile
+    from pytest_k8sha.lint.engine.finding import Severity
+    from pytest_k8sha.lint.for_systems.text_files import TextFile
     from pytest_k8sha.systems.haproxy.config import Line, Section
 
 BACKENDS = Rule(

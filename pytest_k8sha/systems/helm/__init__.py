@@ -7,7 +7,7 @@ SYSTEM = System(
     __name__,
     provides=[
         Lazy("DeploymentTool", ".charts:DEPLOYMENT_TOOLS"),
-        Lazy("Check", ".upgrades.checks:CHECKS"),
-        Lazy("Check", ".upgrades.real_pods.checks:CHECKS"),
+        Lazy("Check", "pytest_k8sha.charts.checks:CHECKS"),
+        Lazy("Check", "pytest_k8sha.charts.real_pods.checks:CHECKS"),
     ],
 )

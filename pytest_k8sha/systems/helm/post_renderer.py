@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core import commands, yaml_io
 from pytest_k8sha.core.combined_fix import REPLACE
 from pytest_k8sha.core.text import one_line, printable
-from pytest_k8sha.reports.fixes import fix_text
+from pytest_k8sha.results.fixes import fix_text
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.fix import Change

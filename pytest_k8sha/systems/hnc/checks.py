@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.tenancy import controls
 from pytest_k8sha.core.kubernetes.conditions import true_conditions
 from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.extension import (
@@ -18,9 +19,8 @@ from pytest_k8sha.extension import (
     resource_check,
     value_at,
 )
-from pytest_k8sha.rules.workloads.resource_checks import evaluate_object
-from pytest_k8sha.rules.workloads.results import require
-from pytest_k8sha.suites.tenancy import controls
+from pytest_k8sha.models.workloads.resource_checks import evaluate_object
+from pytest_k8sha.models.workloads.results import require
 from pytest_k8sha.systems.hnc import API_VERSION, GROUP
 from pytest_k8sha.systems.hnc.namespace_managers import DEPTH_SUFFIX
 

@@ -12,8 +12,8 @@ from pytest_k8sha.extension import (
     name_of,
     value_at,
 )
-from pytest_k8sha.rules.lint.tenants import limits
-from pytest_k8sha.rules.lint.tenants.rules import HIERARCHY
+from pytest_k8sha.lint.tenants import limits
+from pytest_k8sha.lint.tenants.rules import HIERARCHY
 from pytest_k8sha.systems.hnc import GROUP
 
 

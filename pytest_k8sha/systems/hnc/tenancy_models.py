@@ -17,7 +17,7 @@ from pytest_k8sha.extension import (
     name_of,
     value_at,
 )
-from pytest_k8sha.rules.tenancy import template
+from pytest_k8sha.models.tenants import template
 from pytest_k8sha.systems.hnc import API_VERSION, GROUP, INHERITED_FROM, SYSTEM
 from pytest_k8sha.systems.hnc.checks import QUOTA, anchor_problems, modes, quota_problems
 

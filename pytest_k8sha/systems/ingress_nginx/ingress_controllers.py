@@ -11,6 +11,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.availability.networking.ingresses import (
+    CLASS,
+    RULE,
+    Controllers,
+    controller_of,
+)
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.kubernetes.flags import command_line, parse_flags
 from pytest_k8sha.core.safety.redact import MASK
@@ -22,13 +28,7 @@ from pytest_k8sha.extension import (
     annotations_of,
     redact_text,
 )
-from pytest_k8sha.rules.workloads.model import subject
-from pytest_k8sha.rules.workloads.networking.ingresses import (
-    CLASS,
-    RULE,
-    Controllers,
-    controller_of,
-)
+from pytest_k8sha.models.workloads.model import subject
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Object

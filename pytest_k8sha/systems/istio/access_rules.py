@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.extension import FieldPath, Rule, lint_rule, name_of, redact_text, value_at
-from pytest_k8sha.rules.lint.for_systems.mistakes import IGNORED
+from pytest_k8sha.lint.for_systems.mistakes import IGNORED
 from pytest_k8sha.systems.istio import mesh_objects
 from pytest_k8sha.systems.istio.mesh_objects import (
     NEVER_MATCHES,
@@ -20,7 +20,7 @@ from pytest_k8sha.systems.istio.mesh_objects import (
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Finding, Object, Scope
-    from pytest_k8sha.rules.lint.engine.finding import Severity
+    from pytest_k8sha.lint.engine.finding import Severity
     from pytest_k8sha.systems.istio.mesh_objects import MeshObjects
 
 OPEN_ACCESS = Rule(

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.checks.availability.control_sets import REDUNDANCY
+from pytest_k8sha.checks.tenancy.controls import ACCESS_CONTROL, TRAFFIC_INTEGRITY
 from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.extension import (
@@ -17,10 +19,8 @@ from pytest_k8sha.extension import (
     labels_of,
     value_at,
 )
-from pytest_k8sha.rules.workloads.objects import subject
-from pytest_k8sha.rules.workloads.results import require
-from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
-from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL, TRAFFIC_INTEGRITY
+from pytest_k8sha.models.workloads.objects import subject
+from pytest_k8sha.models.workloads.results import require
 from pytest_k8sha.systems.istio.access_rules import selector_of
 from pytest_k8sha.systems.istio.cluster_rules import judge_kinds, scope_of, selected
 from pytest_k8sha.systems.istio.failover_checks import check_east_west_gateways, check_localities

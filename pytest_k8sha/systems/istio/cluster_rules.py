@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.extension import name_of, value_at
-from pytest_k8sha.rules.lint.engine.finding import severity_of
-from pytest_k8sha.rules.workloads.resource_checks import selected_namespaces
-from pytest_k8sha.rules.workloads.results import require
+from pytest_k8sha.lint.engine.finding import severity_of
+from pytest_k8sha.models.workloads.resource_checks import selected_namespaces
+from pytest_k8sha.models.workloads.results import require
 from pytest_k8sha.systems.istio.lint_rules import ISTIO_RULES
 from pytest_k8sha.systems.istio.mesh_objects import NETWORKING, SECURITY, ClusterScope
 from pytest_k8sha.systems.istio.policy_evaluation import ROOT_NAMESPACES

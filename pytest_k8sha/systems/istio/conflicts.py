@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.extension import FieldPath, Finding, Object, Scope, lint_rule, value_at
-from pytest_k8sha.rules.lint.relations.evaluation import CLAIMED_TWICE
-from pytest_k8sha.rules.workloads.objects import subject
+from pytest_k8sha.lint.relations.evaluation import CLAIMED_TWICE
+from pytest_k8sha.models.workloads.objects import subject
 from pytest_k8sha.systems.istio.mesh_objects import (
     NETWORKING,
     NEVER_MATCHES,

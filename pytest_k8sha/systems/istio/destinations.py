@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.extension import FieldPath, Finding, Object, Rule, Scope, lint_rule, value_at
-from pytest_k8sha.rules.lint.for_systems.mistakes import IGNORED
+from pytest_k8sha.lint.for_systems.mistakes import IGNORED
 from pytest_k8sha.systems.istio.mesh_objects import (
     NETWORKING,
     NO_DESTINATION,

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.checks.availability.control_sets import REDUNDANCY
 from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.extension import Cause, check, labels_of, value_at
-from pytest_k8sha.rules.workloads.results import require
-from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
+from pytest_k8sha.models.workloads.results import require
 from pytest_k8sha.systems.istio.cluster_rules import judge_kinds, scope_of
 from pytest_k8sha.systems.istio.installation_rules import GATEWAY_PORT, NETWORK
 from pytest_k8sha.systems.istio.mesh_objects import NETWORKING, spec_of

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.extension import FieldPath, Finding, Object, Rule, Scope, lint_rule, value_at
-from pytest_k8sha.rules.lint.for_systems.mistakes import IGNORED
+from pytest_k8sha.lint.for_systems.mistakes import IGNORED
 from pytest_k8sha.systems.istio.destinations import STUB_DOMAIN, locality_setting
 from pytest_k8sha.systems.istio.mesh_objects import INSTALL, NETWORKING, REFUSED, spec_of
 

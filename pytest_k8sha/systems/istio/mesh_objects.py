@@ -14,7 +14,7 @@ from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.extension import Object, Rule, Scope, annotations_of, name_of, value_at
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.lint.containers.pods import Pod
+    from pytest_k8sha.lint.containers.pods import Pod
 
 NETWORKING = "networking.istio.io"
 SECURITY = "security.istio.io"

@@ -24,8 +24,8 @@ from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.flags import command_line, parse_flags
 from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.extension import NotEvaluated, annotations_of, labels_of, name_of, selects
-from pytest_k8sha.rules.tenancy.network.cluster_view import tcp_ports
-from pytest_k8sha.rules.tenancy.network.conditions import (
+from pytest_k8sha.models.network.cluster_view import tcp_ports
+from pytest_k8sha.models.network.conditions import (
     Comparison,
     Unknown,
     Variable,
@@ -35,28 +35,23 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
     atoms,
     negate,
 )
-from pytest_k8sha.rules.tenancy.network.enforcers import (
+from pytest_k8sha.models.network.enforcers import (
     MALFORMED,
     InboundProxy,
     Mesh,
     policy_name,
     unknown_fields,
 )
-from pytest_k8sha.rules.tenancy.network.steps import (
-    AllowRule,
-    OrderedRule,
-    allow_all,
-    without_source,
-)
+from pytest_k8sha.models.network.steps import AllowRule, OrderedRule, allow_all, without_source
 from pytest_k8sha.systems.istio.mesh_objects import is_enforced, spec_of
 from pytest_k8sha.systems.istio.policy_rules import AUTHENTICATED, WELL_FORMED, Filter, RuleReader
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView
-    from pytest_k8sha.rules.tenancy.network.conditions import Condition
-    from pytest_k8sha.rules.tenancy.network.endpoints import Pod
-    from pytest_k8sha.rules.tenancy.network.reachability import Workload
+    from pytest_k8sha.models.network.cluster_view import ClusterView
+    from pytest_k8sha.models.network.conditions import Condition
+    from pytest_k8sha.models.network.endpoints import Pod
+    from pytest_k8sha.models.network.reachability import Workload
 
 GROUP = "security.istio.io"
 ROOT_NAMESPACES = ("istio-system", "istio-config", "aks-istio-system")

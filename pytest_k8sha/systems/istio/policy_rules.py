@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Literal
 
-from pytest_k8sha.rules.tenancy.network.cluster_view import tcp_ports
-from pytest_k8sha.rules.tenancy.network.conditions import (
+from pytest_k8sha.models.network.cluster_view import tcp_ports
+from pytest_k8sha.models.network.conditions import (
     BySourceNamespace,
     Comparison,
     Unknown,
@@ -20,11 +20,11 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
     negate,
     within,
 )
-from pytest_k8sha.rules.tenancy.network.enforcers import unknown_fields
+from pytest_k8sha.models.network.enforcers import unknown_fields
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.rules.tenancy.network.conditions import Condition
+    from pytest_k8sha.models.network.conditions import Condition
 
 Filter = Literal["http", "tcp", "ztunnel"]
 """What evaluates a rule: a sidecar on an HTTP port, a sidecar on a TCP port, or the node proxy of ambient mode."""

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from pytest_k8sha.rules.lint.for_systems.resource_fields import ResourceFields
+from pytest_k8sha.lint.for_systems.resource_fields import ResourceFields
 
 RESOURCE_FIELDS = [
     ResourceFields(

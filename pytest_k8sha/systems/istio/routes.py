@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.extension import FieldPath, Rule, lint_rule, name_of, value_at
-from pytest_k8sha.rules.lint.for_systems.mistakes import IGNORED
-from pytest_k8sha.rules.lint.relations.evaluation import amount_mistakes
+from pytest_k8sha.lint.for_systems.mistakes import IGNORED
+from pytest_k8sha.lint.relations.evaluation import amount_mistakes
 from pytest_k8sha.systems.istio.mesh_objects import (
     NETWORKING,
     NEVER_MATCHES,
@@ -31,7 +31,7 @@ from pytest_k8sha.systems.istio.mesh_objects import (
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Finding, Object, Scope
-    from pytest_k8sha.rules.lint.engine.finding import Severity
+    from pytest_k8sha.lint.engine.finding import Severity
     from pytest_k8sha.systems.istio.mesh_objects import MeshObjects
 
 TEST_TRAFFIC = Rule(

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.containers import all_containers
+from pytest_k8sha.experiments.meshes.mesh import VERSION
 from pytest_k8sha.extension import (
     ClusterFailover,
     Enrollment,
@@ -16,7 +17,6 @@ from pytest_k8sha.extension import (
     labels_of,
     value_at,
 )
-from pytest_k8sha.faults.meshes.mesh import VERSION
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, MeshService, Object

@@ -5,14 +5,14 @@ from __future__ import annotations
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.disaster_recovery.backup.coverage.objects import is_redacted
-from pytest_k8sha.disaster_recovery.backup.coverage.stores import port_of, stores_of
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import Store, Survives
+from pytest_k8sha.checks.restore.coverage.stores import port_of, stores_of
 from pytest_k8sha.extension import value_at
+from pytest_k8sha.models.backups.objects import is_redacted
+from pytest_k8sha.models.backups.tools import Store, Survives
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
     from pytest_k8sha.extension import Object
+    from pytest_k8sha.models.backups.objects import ClusterObjects
 
 _TYPES = ("azure", "b2", "gcs", "local", "rest", "s3", "swift")
 """Of several types in one backend, K8up uses the first in this order."""

@@ -10,22 +10,15 @@ from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.restore.coverage.changes import BackupInput, change_since, data_inputs
+from pytest_k8sha.checks.restore.coverage.creation import awaiting_first_backup, is_newer
+from pytest_k8sha.checks.restore.coverage.obstacles import Obstacle, denied_upload, missing_secret
+from pytest_k8sha.checks.restore.coverage.recency import Recency, recency
 from pytest_k8sha.core.commands import command
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.disaster_recovery.backup.coverage.changes import (
-    BackupInput,
-    change_since,
-    data_inputs,
-)
-from pytest_k8sha.disaster_recovery.backup.coverage.creation import awaiting_first_backup, is_newer
-from pytest_k8sha.disaster_recovery.backup.coverage.objects import REDACTED, is_redacted
-from pytest_k8sha.disaster_recovery.backup.coverage.obstacles import (
-    Obstacle,
-    denied_upload,
-    missing_secret,
-)
-from pytest_k8sha.disaster_recovery.backup.coverage.recency import Recency, recency
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
+from pytest_k8sha.extension import annotations_of, name_of, value_at
+from pytest_k8sha.models.backups.objects import REDACTED, is_redacted
+from pytest_k8sha.models.backups.tools import (
     OUTSIDE,
     RECENT,
     THEN_BACK_UP,
@@ -33,7 +26,6 @@ from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
     Coverage,
     State,
 )
-from pytest_k8sha.extension import annotations_of, name_of, value_at
 from pytest_k8sha.systems.k8up import GROUP
 from pytest_k8sha.systems.k8up.backends import Backend
 from pytest_k8sha.systems.k8up.history import History, has_failed, has_succeeded, time_of
@@ -41,9 +33,9 @@ from pytest_k8sha.systems.k8up.selection import Selected, Selection
 from pytest_k8sha.systems.k8up.settings import Settings
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
     from pytest_k8sha.extension import Object
+    from pytest_k8sha.models.backups.claims import Claim
+    from pytest_k8sha.models.backups.objects import ClusterObjects
 
 # The Snapshot of a claim shows that the label selectors included it.
 _HARMLESS = (

@@ -11,8 +11,8 @@ from pytest_k8sha.extension import condition, labels_of, owner_of, value_at
 from pytest_k8sha.systems.k8up import GROUP
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
     from pytest_k8sha.extension import Object
+    from pytest_k8sha.models.backups.objects import ClusterObjects
 
 _PRE_BACKUP_WITHOUT_ERROR = {"Succeeded", "Waiting", "NoPreBackupPodsFound", "Ready"}
 

@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
-from pytest_k8sha.disaster_recovery.backup.rebuild.support import (
+from pytest_k8sha.checks.restore.rebuild.support import (
     Declaration,
     NeededObject,
     RebuildSupport,
@@ -16,6 +15,7 @@ from pytest_k8sha.disaster_recovery.backup.rebuild.support import (
     job_labels,
     secret_beside,
 )
+from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
 from pytest_k8sha.extension import (
     Object,
     ObjectRef,
@@ -28,7 +28,7 @@ from pytest_k8sha.systems.k8up import GROUP
 from pytest_k8sha.systems.k8up.backends import Backend
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
+    from pytest_k8sha.models.backups.objects import ClusterObjects
 
 _GLOBAL_KEYS = {"BACKUP_GLOBALREPOPASSWORD", "BACKUP_GLOBALSECRETACCESSKEY"}
 

@@ -7,15 +7,15 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.kubernetes.storage import claim_names
-from pytest_k8sha.disaster_recovery.backup.coverage.claims import Content
-from pytest_k8sha.disaster_recovery.backup.coverage.objects import REDACTED, is_redacted
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import State
 from pytest_k8sha.extension import annotations_of, labels_of, name_of, selects, value_at
+from pytest_k8sha.models.backups.claims import Content
+from pytest_k8sha.models.backups.objects import REDACTED, is_redacted
+from pytest_k8sha.models.backups.tools import State
 from pytest_k8sha.systems.k8up.settings import TRUE
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
     from pytest_k8sha.extension import Object
+    from pytest_k8sha.models.backups.claims import Claim
     from pytest_k8sha.systems.k8up.settings import Settings
 
 

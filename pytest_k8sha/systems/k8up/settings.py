@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.kubernetes.flags import boolean_flag, command_line, flag_value
 from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
-from pytest_k8sha.disaster_recovery.backup.coverage.objects import is_redacted
+from pytest_k8sha.models.backups.objects import is_redacted
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
     from pytest_k8sha.extension import Object
+    from pytest_k8sha.models.backups.objects import ClusterObjects
 
 TRUE = frozenset({"1", "t", "T", "true", "True", "TRUE"})
 """The values that Go parses as true. K8up takes any other value of an annotation, such as ``yes``, as false."""

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.tenancy.controls import ACCESS_CONTROL
 from pytest_k8sha.extension import Cause, NotEvaluated, check, name_of, value_at
-from pytest_k8sha.rules.lint.for_systems.guest_rules import UNUSABLE, at, judge_objects
-from pytest_k8sha.rules.workloads.controls import REDUNDANCY
-from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL
+from pytest_k8sha.lint.for_systems.guest_rules import UNUSABLE, at, judge_objects
+from pytest_k8sha.models.workloads.controls import REDUNDANCY
 from pytest_k8sha.systems.kamaji import GROUP, lint_rules
 
 if TYPE_CHECKING:

@@ -6,8 +6,8 @@ from ipaddress import ip_address, ip_network
 
 from pytest_k8sha.core.kubernetes.flags import parse_flags
 from pytest_k8sha.extension import Finding, LintRules, Object, Scope, lint_rule, name_of, value_at
-from pytest_k8sha.rules.lint.declarations import by_kind
-from pytest_k8sha.rules.lint.for_systems.guest_rules import (
+from pytest_k8sha.lint.declarations import by_kind
+from pytest_k8sha.lint.for_systems.guest_rules import (
     FRAGILE,
     NOT_CONFINED,
     UNUSABLE,

@@ -6,11 +6,11 @@ from contextlib import AbstractContextManager, nullcontext
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import EnvironmentFailure, GuestModel, value_at
-from pytest_k8sha.rules.tenancy.guests.access import Access
+from pytest_k8sha.models.tenants.guests.access import Access
 from pytest_k8sha.systems.kamaji import GROUP, SYSTEM
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.tenancy.guests.model import Guest
+    from pytest_k8sha.models.tenants.guests.model import Guest
 
 
 class KamajiModel(GuestModel):

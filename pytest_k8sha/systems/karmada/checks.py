@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.taints import tolerates_forever
-from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
-from pytest_k8sha.extension import Cause, Problem, check, name_of, selects, value_at
-from pytest_k8sha.rules.workloads.results import require
-from pytest_k8sha.suites.failover.federation_objects import (
+from pytest_k8sha.checks.failover.federation_objects import (
     NoStatus,
     Skipped,
     judge_objects,
     scope_of,
     unmet,
 )
+from pytest_k8sha.core.kubernetes.taints import tolerates_forever
+from pytest_k8sha.experiments.federation.propagation import CHANGE_CONTROLS
+from pytest_k8sha.extension import Cause, Problem, check, name_of, selects, value_at
+from pytest_k8sha.models.workloads.results import require
 from pytest_k8sha.systems.karmada.failover import REMEDY
 from pytest_k8sha.systems.karmada.lint_rules import (
     POLICY,

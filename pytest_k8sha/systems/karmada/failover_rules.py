@@ -22,7 +22,7 @@ from pytest_k8sha.extension import (
     name_of,
     value_at,
 )
-from pytest_k8sha.rules.lint.for_systems.federation import NO_FAILOVER
+from pytest_k8sha.lint.for_systems.federation import NO_FAILOVER
 from pytest_k8sha.systems.karmada.lint_rules import POLICY, PROPAGATION, is_divided, named_clusters
 
 _WORKLOADS = frozenset({"Deployment", "StatefulSet", "DaemonSet", "Rollout", "CloneSet"})

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from pytest_k8sha.disaster_recovery.multicluster.hub import Feature, Placement, hub_object
+from pytest_k8sha.experiments.federation.hub import Feature, Placement, hub_object
 from pytest_k8sha.extension import HubEngine, NotEvaluated, Object, name_of, nonce
 from pytest_k8sha.systems.karmada.failover import REMEDY
 

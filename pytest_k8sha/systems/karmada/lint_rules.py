@@ -12,7 +12,7 @@ from pytest_k8sha.extension import (
     name_of,
     value_at,
 )
-from pytest_k8sha.rules.lint.for_systems.federation import (
+from pytest_k8sha.lint.for_systems.federation import (
     BAD_DIVISION,
     BAD_OVERRIDE,
     NO_FAILOVER,

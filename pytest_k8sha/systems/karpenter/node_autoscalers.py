@@ -25,7 +25,7 @@ from pytest_k8sha.extension import (
     is_being_deleted,
     labels_of,
 )
-from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import Growth
+from pytest_k8sha.models.nodes.node_autoscalers import Growth
 from pytest_k8sha.systems.karpenter import launches
 
 GROUP = "karpenter.sh"

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.tenancy.controls import ACCESS_CONTROL
 from pytest_k8sha.core.kubernetes.conditions import conditions_of
 from pytest_k8sha.extension import Cause, check, value_at
-from pytest_k8sha.rules.lint.for_systems.guest_rules import UNUSABLE, at, judge_objects
-from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL
+from pytest_k8sha.lint.for_systems.guest_rules import UNUSABLE, at, judge_objects
 from pytest_k8sha.systems.kcp import API_BINDING, WORKSPACE
 from pytest_k8sha.systems.kcp.lint_rules import RULES
 

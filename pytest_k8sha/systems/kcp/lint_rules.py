@@ -4,8 +4,8 @@ import re
 from collections.abc import Iterator
 
 from pytest_k8sha.extension import Finding, LintRules, Object, Scope, lint_rule, value_at
-from pytest_k8sha.rules.lint.declarations import by_kind
-from pytest_k8sha.rules.lint.for_systems.guest_rules import NOT_CONFINED, UNUSABLE, at
+from pytest_k8sha.lint.declarations import by_kind
+from pytest_k8sha.lint.for_systems.guest_rules import NOT_CONFINED, UNUSABLE, at
 from pytest_k8sha.systems.kcp import API_BINDING, WORKSPACE
 
 _RBAC = "rbac.authorization.k8s.io"

@@ -15,12 +15,12 @@ from pytest_k8sha.extension import (
     eventually,
     value_at,
 )
-from pytest_k8sha.rules.tenancy.guests.access import Access
+from pytest_k8sha.models.tenants.guests.access import Access
 from pytest_k8sha.systems.kcp import SYSTEM, WORKSPACE
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.spec import PersonaSpec
-    from pytest_k8sha.rules.tenancy.guests.model import Guest
+    from pytest_k8sha.models.tenants.guests.model import Guest
 
 RBAC = "rbac.authorization.k8s.io"
 BINDINGS = (f"{RBAC}/v1", "ClusterRoleBinding")

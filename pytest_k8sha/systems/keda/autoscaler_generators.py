@@ -13,12 +13,12 @@ from pytest_k8sha.extension import (
     owner_of,
     redact_text,
 )
-from pytest_k8sha.rules.workloads.operators import AutoscalerGenerator
-from pytest_k8sha.rules.workloads.scaling.scale_to_zero import source_of
+from pytest_k8sha.models.workloads.operators import AutoscalerGenerator
+from pytest_k8sha.models.workloads.scale_to_zero import source_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Object
-    from pytest_k8sha.rules.workloads.indexes import Indexes
+    from pytest_k8sha.models.workloads.indexes import Indexes
 
 _KEDA_LABEL = "scaledobject.keda.sh/name"
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.lint.for_systems.custom_resources import ManifestAutoscaler
+from pytest_k8sha.lint.for_systems.custom_resources import ManifestAutoscaler
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Object

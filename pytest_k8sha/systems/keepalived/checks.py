@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.availability.networking.proxy_configuration import judge_files
+from pytest_k8sha.core.catalogue import permissions
 from pytest_k8sha.extension import Cause, check
-from pytest_k8sha.rules import permissions
-from pytest_k8sha.rules.workloads.controls import REDUNDANCY
-from pytest_k8sha.suites.availability.networking.proxy_configuration import judge_files
+from pytest_k8sha.models.workloads.controls import REDUNDANCY
 from pytest_k8sha.systems.keepalived.text_formats import FORMAT
 
 if TYPE_CHECKING:

@@ -1,5 +1,5 @@
 """Registers the `kind` provider."""
 
-from pytest_k8sha.systems.kind.provider import KindProvider
+from pytest_k8sha.clusters.providers.kind.provider import KindProvider
 
 PROVIDERS = [KindProvider()]

@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import WorkloadOperator, annotations_of, labels_of
-from pytest_k8sha.rules.workloads.operators import WorkloadScaler
+from pytest_k8sha.models.workloads.operators import WorkloadScaler
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.workload import Workload
+    from pytest_k8sha.models.workloads.workload import Workload
 
 
 def knative_minimum(workload: Workload) -> int | None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import NetworkAddon, PolicyEffect
-from pytest_k8sha.rules.tenancy.network.addons import first_spec
+from pytest_k8sha.models.network.addons import first_spec
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object

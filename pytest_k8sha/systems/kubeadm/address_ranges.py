@@ -11,7 +11,7 @@ from pytest_k8sha.core.yaml_io.parser import InvalidYaml
 from pytest_k8sha.extension import AddressRange, Object, RangeSource, value_at
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.address_ranges import Purpose, Reader
+    from pytest_k8sha.models.network.address_ranges import Purpose, Reader
 
 FIELDS: dict[Purpose, str] = {"pods": "podSubnet", "services": "serviceSubnet"}
 DEFAULT_SERVICES = "10.96.0.0/12"

@@ -14,10 +14,10 @@ from pytest_k8sha.extension import (
     name_of,
     value_at,
 )
-from pytest_k8sha.rules import address_ranges
-from pytest_k8sha.rules.lint.containers.pods import is_within
-from pytest_k8sha.rules.lint.for_systems.network_rules import RANGES, range_mistakes
-from pytest_k8sha.rules.lint.relations.evaluation import amount_mistakes
+from pytest_k8sha.lint.containers.pods import is_within
+from pytest_k8sha.lint.for_systems.network_rules import RANGES, range_mistakes
+from pytest_k8sha.lint.relations.evaluation import amount_mistakes
+from pytest_k8sha.models.network import address_ranges
 from pytest_k8sha.systems.kubeadm.address_ranges import FIELDS, configured
 
 CONTROL_PLANE = Rule(

@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.durations import HOUR
-from pytest_k8sha.core.kubernetes.conditions import is_condition_true
-from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
-from pytest_k8sha.extension import Cause, Problem, check, condition, value_at
-from pytest_k8sha.suites.failover.federation_objects import (
+from pytest_k8sha.checks.failover.federation_objects import (
     NoStatus,
     judge_objects,
     require_recent,
     unmet,
 )
+from pytest_k8sha.core.durations import HOUR
+from pytest_k8sha.core.kubernetes.conditions import is_condition_true
+from pytest_k8sha.experiments.federation.propagation import CHANGE_CONTROLS
+from pytest_k8sha.extension import Cause, Problem, check, condition, value_at
 from pytest_k8sha.systems.kubefed.lint_rules import KINDS, RULES, TYPES
 
 if TYPE_CHECKING:

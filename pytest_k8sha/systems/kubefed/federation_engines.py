@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import ClassVar
 
-from pytest_k8sha.disaster_recovery.multicluster.hub import Feature, Placement, hub_object
+from pytest_k8sha.experiments.federation.hub import Feature, Placement, hub_object
 from pytest_k8sha.extension import HubEngine, Object, annotations_of, name_of
 
 TYPES = "types.kubefed.io/v1beta1"

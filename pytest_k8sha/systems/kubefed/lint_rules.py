@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.patches import PatchOperation, apply_step
 from pytest_k8sha.extension import FieldPath, LintRules, lint_rule, name_of, redact_text, value_at
-from pytest_k8sha.rules.lint.for_systems.federation import (
+from pytest_k8sha.lint.for_systems.federation import (
     BAD_DIVISION,
     BAD_OVERRIDE,
     NO_FAILOVER,

@@ -1,6 +1,6 @@
 """The kinds of Kuma that can override NetworkPolicies."""
 
 from pytest_k8sha.extension import NetworkAddon
-from pytest_k8sha.rules.tenancy.network.addons import MESH_WIDE
+from pytest_k8sha.models.network.addons import MESH_WIDE
 
 NETWORK_ADDONS = [NetworkAddon("kuma.io", {"MeshTrafficPermission": MESH_WIDE})]

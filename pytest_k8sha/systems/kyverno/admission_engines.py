@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.rules.tenancy.admission_rules import WORKLOADS
-from pytest_k8sha.rules.tenancy.policy_engines import EngineRule, matches_namespace
+from pytest_k8sha.models.admission.admission_rules import WORKLOADS
+from pytest_k8sha.models.admission.policy_engines import EngineRule, matches_namespace
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import AdmissionEngine, Kind, Object

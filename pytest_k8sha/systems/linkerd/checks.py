@@ -5,6 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.availability.control_sets import REDUNDANCY
+from pytest_k8sha.checks.availability.stateful.storage import report_problems
+from pytest_k8sha.checks.failover.service_dns import NETWORK_CONTROLS
+from pytest_k8sha.checks.tenancy.controls import ACCESS_CONTROL
 from pytest_k8sha.core.kubernetes.endpoints import ready_endpoints, slices_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.extension import (
@@ -17,11 +21,7 @@ from pytest_k8sha.extension import (
     redact_text,
     value_at,
 )
-from pytest_k8sha.rules.workloads.model import require
-from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
-from pytest_k8sha.suites.availability.stateful.storage import report_problems
-from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
-from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL
+from pytest_k8sha.models.workloads.model import require
 from pytest_k8sha.systems.linkerd import links, policy_rules, traffic_rules
 from pytest_k8sha.systems.linkerd.policy_evaluation import has_proxy, parent_statuses, refusals
 from pytest_k8sha.systems.linkerd.policy_rules import AUTHENTICATIONS, GROUP, TARGETS

@@ -26,8 +26,8 @@ from pytest_k8sha.extension import (
     redact_text,
     value_at,
 )
-from pytest_k8sha.rules.tenancy.network.cluster_view import declared_ports, tcp_ports
-from pytest_k8sha.rules.tenancy.network.conditions import (
+from pytest_k8sha.models.network.cluster_view import declared_ports, tcp_ports
+from pytest_k8sha.models.network.conditions import (
     BySourceNamespace,
     Comparison,
     Condition,
@@ -41,15 +41,15 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
     selected,
     within,
 )
-from pytest_k8sha.rules.tenancy.network.endpoints import TCP
-from pytest_k8sha.rules.tenancy.network.enforcers import MALFORMED, InboundProxy, Mesh, policy_name
-from pytest_k8sha.rules.tenancy.network.policy import Selector
-from pytest_k8sha.rules.tenancy.network.steps import AllowRule, OrderedRule, allow_all
+from pytest_k8sha.models.network.endpoints import TCP
+from pytest_k8sha.models.network.enforcers import MALFORMED, InboundProxy, Mesh, policy_name
+from pytest_k8sha.models.network.policy import Selector
+from pytest_k8sha.models.network.steps import AllowRule, OrderedRule, allow_all
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView
-    from pytest_k8sha.rules.tenancy.network.reachability import Workload
+    from pytest_k8sha.models.network.cluster_view import ClusterView
+    from pytest_k8sha.models.network.reachability import Workload
 
 GROUP = "policy.linkerd.io"
 DEFAULT_POLICY = "config.linkerd.io/default-inbound-policy"

@@ -16,7 +16,7 @@ from pytest_k8sha.extension import (
     redact_text,
     value_at,
 )
-from pytest_k8sha.rules.tenancy.network.policy import Selector
+from pytest_k8sha.models.network.policy import Selector
 from pytest_k8sha.systems.linkerd.mistakes import REJECTED
 from pytest_k8sha.systems.linkerd.policy_evaluation import (
     ACCESS_POLICIES,

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.disaster_recovery.backup.coverage.objects import is_redacted
-from pytest_k8sha.disaster_recovery.backup.coverage.obstacles import missing_secret
-from pytest_k8sha.disaster_recovery.backup.coverage.stores import stores_of
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import Store, Survives
+from pytest_k8sha.checks.restore.coverage.obstacles import missing_secret
+from pytest_k8sha.checks.restore.coverage.stores import stores_of
 from pytest_k8sha.extension import name_of, value_at
+from pytest_k8sha.models.backups.objects import is_redacted
+from pytest_k8sha.models.backups.tools import Store, Survives
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
     from pytest_k8sha.extension import Object
+    from pytest_k8sha.models.backups.claims import Claim
+    from pytest_k8sha.models.backups.objects import ClusterObjects
 
 _ENDPOINT_KEYS = {"s3": "AWS_ENDPOINTS", "azblob": "AZBLOB_ENDPOINT"}
 """For each scheme of a bucket, the key of the target's Secret that names another server than the cloud's."""

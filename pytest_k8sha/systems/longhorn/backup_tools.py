@@ -7,21 +7,12 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 from urllib.parse import parse_qs
 
-from pytest_k8sha.disaster_recovery.backup.coverage.changes import (
-    BackupInput,
-    change_since,
-    data_inputs,
-)
-from pytest_k8sha.disaster_recovery.backup.coverage.objects import REDACTED, is_redacted
-from pytest_k8sha.disaster_recovery.backup.coverage.obstacles import Obstacle, missing_secret
-from pytest_k8sha.disaster_recovery.backup.coverage.recency import recency
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
-    OUTSIDE,
-    BackupTool,
-    Coverage,
-    State,
-)
+from pytest_k8sha.checks.restore.coverage.changes import BackupInput, change_since, data_inputs
+from pytest_k8sha.checks.restore.coverage.obstacles import Obstacle, missing_secret
+from pytest_k8sha.checks.restore.coverage.recency import recency
 from pytest_k8sha.extension import ObjectRef, name_of, value_at
+from pytest_k8sha.models.backups.objects import REDACTED, is_redacted
+from pytest_k8sha.models.backups.tools import OUTSIDE, BackupTool, Coverage, State
 from pytest_k8sha.systems.longhorn.backup_targets import (
     SNAPSHOTS,
     Targets,
@@ -38,9 +29,9 @@ from pytest_k8sha.systems.longhorn.recurring_jobs import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
     from pytest_k8sha.extension import Object
+    from pytest_k8sha.models.backups.claims import Claim
+    from pytest_k8sha.models.backups.objects import ClusterObjects
 
 GROUP = "longhorn.io"
 DRIVER = "driver.longhorn.io"

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from difflib import get_close_matches
 
 from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Scope, lint_rule, value_at
-from pytest_k8sha.rules.lint.for_systems.mistakes import IGNORED, INCOMPLETE_BACKUP, STORAGE
+from pytest_k8sha.lint.for_systems.mistakes import IGNORED, INCOMPLETE_BACKUP, STORAGE
 
 SETTINGS = "longhorn-default-setting"
 SETTINGS_KEY = "default-setting.yaml"

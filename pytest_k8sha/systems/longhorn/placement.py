@@ -6,8 +6,8 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.availability.stateful.storage import REDUNDANCY_CONTROLS, report_problems
 from pytest_k8sha.extension import Cause, NotEvaluated, Problem, check, name_of, value_at
-from pytest_k8sha.suites.availability.stateful.storage import REDUNDANCY_CONTROLS, report_problems
 from pytest_k8sha.systems.longhorn.recurring_jobs import API_VERSION
 
 if TYPE_CHECKING:

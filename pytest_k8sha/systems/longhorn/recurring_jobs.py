@@ -10,8 +10,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import cache, partial
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.availability.stateful.storage import BACKUP_CONTROLS
+from pytest_k8sha.checks.restore.schedules import allowed_age, describe
 from pytest_k8sha.core.kubernetes.objects import name_of, namespace_of, with_default_spec
-from pytest_k8sha.disaster_recovery.backup.schedules import allowed_age, describe
 from pytest_k8sha.extension import (
     ApiError,
     Cause,
@@ -23,8 +24,7 @@ from pytest_k8sha.extension import (
     redact_text,
     value_at,
 )
-from pytest_k8sha.rules.workloads.model import age
-from pytest_k8sha.suites.availability.stateful.storage import BACKUP_CONTROLS
+from pytest_k8sha.models.workloads.model import age
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Judge, Object

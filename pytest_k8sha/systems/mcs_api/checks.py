@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.failover.service_dns import NETWORK_CONTROLS
 from pytest_k8sha.clusters.identity import ClusterSubject, duplicates
 from pytest_k8sha.core.errors import TransportError
 from pytest_k8sha.core.kubernetes.conditions import conditions_of, is_condition_true
@@ -22,12 +23,11 @@ from pytest_k8sha.extension import (
     eventually,
     redact_text,
 )
-from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
-    from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
+    from pytest_k8sha.experiments.federation.plan import Plan
     from pytest_k8sha.extension import Cluster, Judge, Object
+    from pytest_k8sha.models.fleet.overview import Overview
 
 
 GROUP = "multicluster.x-k8s.io"

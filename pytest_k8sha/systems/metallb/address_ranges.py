@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.extension import AddressRange, Object, RangeSource, name_of, value_at
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.address_ranges import Reader
+    from pytest_k8sha.models.network.address_ranges import Reader
 
 GROUP = "metallb.io"
 

@@ -6,6 +6,8 @@ import re
 from collections import defaultdict
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.failover.addresses import judge_mistakes
+from pytest_k8sha.checks.failover.service_dns import NETWORK_CONTROLS
 from pytest_k8sha.core.kubernetes.endpoints import ready_endpoints, slices_of
 from pytest_k8sha.extension import (
     Cause,
@@ -16,10 +18,8 @@ from pytest_k8sha.extension import (
     redact_text,
     value_at,
 )
-from pytest_k8sha.rules.lint.for_systems.network_rules import POOL
-from pytest_k8sha.rules.workloads.results import require
-from pytest_k8sha.suites.failover.addresses import judge_mistakes
-from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
+from pytest_k8sha.lint.for_systems.network_rules import POOL
+from pytest_k8sha.models.workloads.results import require
 from pytest_k8sha.systems.metallb.address_ranges import GROUP
 from pytest_k8sha.systems.metallb.lint_rules import (
     advertisements,

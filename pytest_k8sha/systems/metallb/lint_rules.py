@@ -18,8 +18,8 @@ from pytest_k8sha.extension import (
     selects,
     value_at,
 )
-from pytest_k8sha.rules import address_ranges
-from pytest_k8sha.rules.lint.for_systems.network_rules import POOL, RANGES, range_mistakes
+from pytest_k8sha.lint.for_systems.network_rules import POOL, RANGES, range_mistakes
+from pytest_k8sha.models.network import address_ranges
 from pytest_k8sha.systems.metallb.address_ranges import GROUP, ranges_of
 
 PREFIXES = ("metallb.io/", "metallb.universe.tf/")

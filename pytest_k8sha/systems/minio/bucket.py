@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.checks.availability.stateful.store_server_loss import REQUEST_TIMEOUT
 from pytest_k8sha.extension import (
     Inconclusive,
     Record,
@@ -19,7 +20,6 @@ from pytest_k8sha.extension import (
     eventually,
     nonce,
 )
-from pytest_k8sha.suites.availability.stateful.store_server_loss import REQUEST_TIMEOUT
 from pytest_k8sha.systems.minio.client import ALIAS, Client
 from pytest_k8sha.systems.minio.discovery import Minio, discover
 

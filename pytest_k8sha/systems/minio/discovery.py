@@ -8,6 +8,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.availability.networking.pod_access import Route, route_to
 from pytest_k8sha.core.kubernetes.flags import command_line
 from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
@@ -20,8 +21,7 @@ from pytest_k8sha.extension import (
     owner_of,
     value_at,
 )
-from pytest_k8sha.rules.workloads.inventory import is_judged
-from pytest_k8sha.rules.workloads.networking.pod_access import Route, route_to
+from pytest_k8sha.models.workloads.inventory import is_judged
 from pytest_k8sha.systems.minio.client import ALIAS, Client
 from pytest_k8sha.systems.minio.layout import Layout
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import FieldPath, Image, LintRules, Rule, lint_rule, value_at
-from pytest_k8sha.rules.lint.for_systems.mistakes import DATA_DIRECTORY, MEMBERS, REPLICATION
+from pytest_k8sha.lint.for_systems.mistakes import DATA_DIRECTORY, MEMBERS, REPLICATION
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Container, Finding, Object, Scope

@@ -6,22 +6,22 @@ from collections.abc import Collection, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import Cause, Inconclusive, K8shaError, NotEvaluated, check
-from pytest_k8sha.faults.chaos.lock import ClusterLock
-from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
-from pytest_k8sha.rules.workloads.networking.pod_access import temporary_volume
-from pytest_k8sha.suites.availability.control_sets import RECOVERY
-from pytest_k8sha.suites.availability.stateful.store_server_loss import (
+from pytest_k8sha.checks.availability.control_sets import RECOVERY
+from pytest_k8sha.checks.availability.networking.pod_access import temporary_volume
+from pytest_k8sha.checks.availability.stateful.store_server_loss import (
     RESTART_TIMEOUT,
     Remedies,
     ServerLossTrial,
 )
+from pytest_k8sha.experiments.faults.lock import ClusterLock
+from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
+from pytest_k8sha.extension import Cause, Inconclusive, K8shaError, NotEvaluated, check
 from pytest_k8sha.systems.minio.bucket import temporary_bucket
 from pytest_k8sha.systems.minio.discovery import Minio, discover
 
 if TYPE_CHECKING:
+    from pytest_k8sha.experiments.probes.traffic_thresholds import Thresholds
     from pytest_k8sha.extension import Cluster, Judge
-    from pytest_k8sha.faults.probes.traffic_thresholds import Thresholds
 
 REMEDIES = Remedies(
     quorum="deploy a new MinIO with four or more servers in one `minio server http://HOST-{0...3}/data` command, each "

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import Table, sample_width
+from pytest_k8sha.checks.restore.databases.dump_restore import Table, sample_width
 from pytest_k8sha.extension import Inconclusive, SqlRefused
 from pytest_k8sha.systems.mongodb.replica_set import seconds
 from pytest_k8sha.systems.mongodb.session import DATABASE, MongoSession

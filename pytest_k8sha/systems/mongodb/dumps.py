@@ -6,18 +6,14 @@ from collections.abc import Mapping
 from contextlib import closing
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import (
-    DumpScripts,
-    Table,
-    read_script,
-)
+from pytest_k8sha.checks.restore.databases.dump_restore import DumpScripts, Table, read_script
 from pytest_k8sha.extension import Engine, RestorableDatabase
 from pytest_k8sha.systems.mongodb import digests
 from pytest_k8sha.systems.mongodb.session import MongoSession
 from pytest_k8sha.systems.mongodb.transports import PORT
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
+    from pytest_k8sha.experiments.backups.plan import ApplicationPlan
     from pytest_k8sha.extension import Server
 
 _FIND_ROOT = r"""

@@ -3,12 +3,12 @@
 from collections.abc import Iterator
 
 from pytest_k8sha.extension import Container, Finding, Image, LintRules, lint_rule, value_at
-from pytest_k8sha.rules.lint.containers import memory
-from pytest_k8sha.rules.lint.containers.kubectl import allows, granted_rules
-from pytest_k8sha.rules.lint.containers.settings import setting
-from pytest_k8sha.rules.lint.declarations import ALL_IMAGES
-from pytest_k8sha.rules.lint.for_systems.mistakes import FORBIDDEN, MEMBERS, VERSIONS
-from pytest_k8sha.rules.lint.for_systems.system_rules import Dump, Server, base_lacks, server_of
+from pytest_k8sha.lint.containers import memory
+from pytest_k8sha.lint.containers.kubectl import allows, granted_rules
+from pytest_k8sha.lint.containers.settings import setting
+from pytest_k8sha.lint.declarations import ALL_IMAGES
+from pytest_k8sha.lint.for_systems.mistakes import FORBIDDEN, MEMBERS, VERSIONS
+from pytest_k8sha.lint.for_systems.system_rules import Dump, Server, base_lacks, server_of
 
 PROGRAMS = ("mongod", "mongo", "mongosh", "mongodump", "mongorestore")
 SIDECAR = "cvallance/mongo-k8s-sidecar"

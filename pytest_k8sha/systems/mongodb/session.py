@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.disaster_recovery.databases.client_session import RECONNECT_DELAY
+from pytest_k8sha.experiments.databases.client_session import RECONNECT_DELAY
 from pytest_k8sha.extension import Inconclusive, Record, Replication, Server, SqlRefused, Status
 from pytest_k8sha.systems.mongodb import replica_set
 from pytest_k8sha.systems.mongodb.transports import Document, Transport, open_transport
@@ -25,7 +25,7 @@ REFUSALS = frozenset({UNAUTHORIZED, NOT_WRITABLE_PRIMARY})
 
 
 class MongoSession:
-    """Implements `pytest_k8sha.disaster_recovery.databases.engine.Session`."""
+    """Implements `pytest_k8sha.experiments.databases.engine.Session`."""
 
     def __init__(self, server: Server, timeout: float) -> None:
         self._server = server

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.clusters.kube.streaming.forward import Forward
 from pytest_k8sha.clusters.verbs.port_forward import HOST, PortForward
-from pytest_k8sha.disaster_recovery.databases.client_session import CONNECT_TIMEOUT, ClientSession
+from pytest_k8sha.experiments.databases.client_session import CONNECT_TIMEOUT, ClientSession
 from pytest_k8sha.extension import ApiError, Inconclusive, RequestError, SqlRefused
 
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.disaster_recovery.databases.client_session import LOGIN_REMEDY, ClientSession
+from pytest_k8sha.experiments.databases.client_session import LOGIN_REMEDY, ClientSession
 from pytest_k8sha.extension import Inconclusive, SqlRefused
 
 if TYPE_CHECKING:

@@ -7,21 +7,21 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.durations import HOUR
-from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import (
+from pytest_k8sha.checks.restore.databases.dump_restore import (
     DumpScripts,
     Table,
     read_script,
     sample_width,
 )
-from pytest_k8sha.disaster_recovery.backup.databases.scratch_pod import KILLED
-from pytest_k8sha.disaster_recovery.backup.helper_pod import HOME
-from pytest_k8sha.disaster_recovery.databases.pod_database import STATEMENT_TIMEOUT
+from pytest_k8sha.checks.restore.databases.scratch_pod import KILLED
+from pytest_k8sha.core.durations import HOUR
+from pytest_k8sha.experiments.backups.helper_pod import HOME
+from pytest_k8sha.experiments.databases.pod_database import STATEMENT_TIMEOUT
 from pytest_k8sha.extension import RestorableDatabase, Server
 from pytest_k8sha.systems.mysql.client import BATCH, CONNECT, FIND_CLIENT, MysqlClient
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
+    from pytest_k8sha.experiments.backups.plan import ApplicationPlan
 
 LONG_TRANSACTION = HOUR
 """Seconds added to MariaDB's UPDATE_TIME, which can be the start of the last transaction instead of its commit."""

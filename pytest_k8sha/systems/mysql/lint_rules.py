@@ -7,12 +7,12 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from pytest_k8sha.extension import Container, FieldPath, Finding, Image, LintRules, lint_rule
-from pytest_k8sha.rules.lint.containers import memory
-from pytest_k8sha.rules.lint.containers.servers import INIT_SCRIPTS, has_unseen_init_scripts
-from pytest_k8sha.rules.lint.containers.settings import setting
-from pytest_k8sha.rules.lint.declarations import ALL_IMAGES
-from pytest_k8sha.rules.lint.for_systems.mistakes import REPLICATION, VERSIONS
-from pytest_k8sha.rules.lint.for_systems.system_rules import Dump, Server, server_of
+from pytest_k8sha.lint.containers import memory
+from pytest_k8sha.lint.containers.servers import INIT_SCRIPTS, has_unseen_init_scripts
+from pytest_k8sha.lint.containers.settings import setting
+from pytest_k8sha.lint.declarations import ALL_IMAGES
+from pytest_k8sha.lint.for_systems.mistakes import REPLICATION, VERSIONS
+from pytest_k8sha.lint.for_systems.system_rules import Dump, Server, server_of
 
 RENAMED = {
     "mysql": "mariadb",

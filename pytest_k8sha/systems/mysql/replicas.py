@@ -1,7 +1,7 @@
 """The settings with which the images of MySQL and MariaDB follow a server, and get their passwords."""
 
-from pytest_k8sha.disaster_recovery.multicluster.replicas.model import ReplicaReader
-from pytest_k8sha.disaster_recovery.multicluster.replicas.servers import ServerSettings
+from pytest_k8sha.checks.failover.replicas.model import ReplicaReader
+from pytest_k8sha.checks.failover.replicas.servers import ServerSettings
 from pytest_k8sha.systems.mysql.database_engines import MYSQL
 
 _ROOT = ("MYSQL_ROOT_PASSWORD", "MARIADB_ROOT_PASSWORD")

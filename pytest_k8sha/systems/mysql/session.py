@@ -21,7 +21,7 @@ _UNLESS_READ_ONLY = "IF(CONCAT(@@global.read_only) IN ('0', 'OFF'), {}, NULL)"
 
 
 class MysqlSession:
-    """Implements `pytest_k8sha.disaster_recovery.databases.engine.Session`."""
+    """Implements `pytest_k8sha.experiments.databases.engine.Session`."""
 
     def __init__(self, sql: MysqlClient) -> None:
         self._sql = sql

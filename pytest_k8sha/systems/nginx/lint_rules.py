@@ -14,7 +14,7 @@ from pytest_k8sha.extension import FieldPath, LintRules, Rule, annotations_of, l
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Finding, Object, Scope
-    from pytest_k8sha.rules.lint.containers.pods import Pod
+    from pytest_k8sha.lint.containers.pods import Pod
 
 CLOSED_PORT = Rule(
     "LNT-037",

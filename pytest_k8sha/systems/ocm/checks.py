@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.failover.federation_objects import judge_objects, unmet
 from pytest_k8sha.core.kubernetes.conditions import is_condition_true
-from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
+from pytest_k8sha.experiments.federation.propagation import CHANGE_CONTROLS
 from pytest_k8sha.extension import Cause, Problem, check, labels_of, name_of, value_at
-from pytest_k8sha.suites.failover.federation_objects import judge_objects, unmet
 from pytest_k8sha.systems.ocm.lint_rules import CLUSTER, RULES, WORK
 from pytest_k8sha.systems.ocm.work_pods import without_ready_pods
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import ClassVar
 
-from pytest_k8sha.disaster_recovery.multicluster.engines import customize_for_cluster
-from pytest_k8sha.disaster_recovery.multicluster.hub import Feature, Placement, hub_object
+from pytest_k8sha.experiments.federation.engines import customize_for_cluster
+from pytest_k8sha.experiments.federation.hub import Feature, Placement, hub_object
 from pytest_k8sha.extension import HubEngine, Object, name_of
 
 _WORK = "work.open-cluster-management.io/v1"

@@ -13,8 +13,8 @@ from pytest_k8sha.extension import (
     name_of,
     value_at,
 )
-from pytest_k8sha.rules.lint.for_systems.federation import NO_FAILOVER, NOT_PLACED, REJECTED
-from pytest_k8sha.rules.lint.manifest_set import CLUSTER_SCOPED
+from pytest_k8sha.lint.for_systems.federation import NO_FAILOVER, NOT_PLACED, REJECTED
+from pytest_k8sha.lint.manifest_set import CLUSTER_SCOPED
 
 CLUSTER = "cluster.open-cluster-management.io"
 WORK = "work.open-cluster-management.io"

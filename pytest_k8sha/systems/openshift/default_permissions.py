@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-from pytest_k8sha.rules.tenancy.permissions.default_permissions import DefaultPermissions
+from pytest_k8sha.models.rbac.default_permissions import DefaultPermissions
 
 READ = frozenset({"get", "list", "watch"})
 

@@ -1,7 +1,7 @@
 """The guard pods, whose PodDisruptionBudgets let a drain take only one control plane node at a time."""
 
 from pytest_k8sha.extension import Object, labels_of, owner_of
-from pytest_k8sha.rules.workloads.cluster_nodes.node_bound_pods import NodeBoundPods
+from pytest_k8sha.models.nodes.node_bound_pods import NodeBoundPods
 
 
 def _is_guard(pod: Object) -> bool:

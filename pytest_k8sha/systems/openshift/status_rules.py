@@ -12,13 +12,13 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.conditions import conditions_of
 from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.extension import Finding, ObjectRef, condition, labels_of, value_at
-from pytest_k8sha.rules.workloads.health import conditions, polarity
-from pytest_k8sha.rules.workloads.health.state import IN_PROGRESS
-from pytest_k8sha.rules.workloads.health.symptom import describe_command
+from pytest_k8sha.models.diagnosis import conditions, polarity
+from pytest_k8sha.models.diagnosis.state import IN_PROGRESS
+from pytest_k8sha.models.diagnosis.symptom import describe_command
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Object
-    from pytest_k8sha.rules.workloads.health.state import ClusterState
+    from pytest_k8sha.models.diagnosis.state import ClusterState
 
 _CONFIG = "config.openshift.io"
 _OLM = "operators.coreos.com"

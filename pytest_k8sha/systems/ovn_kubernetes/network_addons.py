@@ -1,7 +1,7 @@
 """The kinds of OVN-Kubernetes that can override NetworkPolicies."""
 
 from pytest_k8sha.extension import NetworkAddon
-from pytest_k8sha.rules.tenancy.network.addons import EGRESS_FIREWALL, FIREWALL
+from pytest_k8sha.models.network.addons import EGRESS_FIREWALL, FIREWALL
 
 _KINDS = {
     "UserDefinedNetwork": FIREWALL,

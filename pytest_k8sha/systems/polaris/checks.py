@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.tenancy import controls
 from pytest_k8sha.core.errors import SystemAbsent
 from pytest_k8sha.extension import Cause, ObjectRef, Problem, Scope, check, value_at
-from pytest_k8sha.rules.tenancy.admission_rules import API
-from pytest_k8sha.rules.workloads.resource_checks import evaluate_object
-from pytest_k8sha.suites.tenancy import controls
+from pytest_k8sha.models.admission.admission_rules import API
+from pytest_k8sha.models.workloads.resource_checks import evaluate_object
 from pytest_k8sha.systems.polaris import WEBHOOK, lint_rules
 
 if TYPE_CHECKING:

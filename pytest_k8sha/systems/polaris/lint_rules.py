@@ -19,12 +19,12 @@ from pytest_k8sha.extension import (
     Scope,
     lint_rule,
 )
-from pytest_k8sha.rules.lint.tenants.rules import POLICY_GAP, POLICY_NOT_LOADED
-from pytest_k8sha.rules.tenancy.admission_rules import WORKLOADS, AdmissionRule
+from pytest_k8sha.lint.tenants.rules import POLICY_GAP, POLICY_NOT_LOADED
+from pytest_k8sha.models.admission.admission_rules import WORKLOADS, AdmissionRule
 from pytest_k8sha.systems.polaris import EXEMPT, WEBHOOK
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.lint.containers.pods import File
+    from pytest_k8sha.lint.containers.pods import File
 
 SEVERITIES = ("danger", "warning", "ignore")
 ISOLATING = {

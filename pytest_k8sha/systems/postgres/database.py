@@ -10,24 +10,20 @@ from secrets import token_hex
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.registry import ExtensionPoint
-from pytest_k8sha.disaster_recovery.backup.helper_pod import HOME
-from pytest_k8sha.disaster_recovery.databases import operators
-from pytest_k8sha.disaster_recovery.databases.engine import Endpoint, Login, Session
-from pytest_k8sha.disaster_recovery.databases.pod_database import STATEMENT_TIMEOUT, group_of
+from pytest_k8sha.experiments.backups.helper_pod import HOME
+from pytest_k8sha.experiments.databases import operators
+from pytest_k8sha.experiments.databases.engine import Endpoint, Login, Session
+from pytest_k8sha.experiments.databases.pod_database import STATEMENT_TIMEOUT, group_of
 from pytest_k8sha.extension import DatabaseOperator, Engine, RestorableDatabase, labels_of
-from pytest_k8sha.rules.workloads.inventory import is_judged
+from pytest_k8sha.models.workloads.inventory import is_judged
 from pytest_k8sha.systems.postgres.psql import Psql
 from pytest_k8sha.systems.postgres.scratch import scripts
 from pytest_k8sha.systems.postgres.session import PostgresSession
 from pytest_k8sha.systems.postgres.tables import read_server
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import (
-        DumpScripts,
-        ScratchServer,
-        Table,
-    )
-    from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
+    from pytest_k8sha.checks.restore.databases.dump_restore import DumpScripts, ScratchServer, Table
+    from pytest_k8sha.experiments.backups.plan import ApplicationPlan
     from pytest_k8sha.extension import (
         Cluster,
         Object,

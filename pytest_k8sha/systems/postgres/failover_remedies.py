@@ -1,6 +1,6 @@
 """The remedies for a PostgreSQL cluster that does not survive the loss of its leader."""
 
-from pytest_k8sha.disaster_recovery.databases.failover_trial import FailoverRemedies
+from pytest_k8sha.experiments.databases.failover_trial import FailoverRemedies
 
 STANDBY = "run two members or more, and let Patroni or an operator promote one automatically"
 SYNCHRONOUS = (

@@ -8,16 +8,16 @@ from posixpath import join, normpath, relpath
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Container, Finding, Image, LintRules, lint_rule
-from pytest_k8sha.rules.lint.containers import memory
-from pytest_k8sha.rules.lint.containers.pods import NEWEST
-from pytest_k8sha.rules.lint.containers.servers import INIT_SCRIPTS, has_unseen_init_scripts
-from pytest_k8sha.rules.lint.containers.settings import setting
-from pytest_k8sha.rules.lint.declarations import ALL_IMAGES
-from pytest_k8sha.rules.lint.for_systems.mistakes import DATA_DIRECTORY, REPLICATION
-from pytest_k8sha.rules.lint.for_systems.system_rules import Dump, Server, base_lacks, server_of
+from pytest_k8sha.lint.containers import memory
+from pytest_k8sha.lint.containers.pods import NEWEST
+from pytest_k8sha.lint.containers.servers import INIT_SCRIPTS, has_unseen_init_scripts
+from pytest_k8sha.lint.containers.settings import setting
+from pytest_k8sha.lint.declarations import ALL_IMAGES
+from pytest_k8sha.lint.for_systems.mistakes import DATA_DIRECTORY, REPLICATION
+from pytest_k8sha.lint.for_systems.system_rules import Dump, Server, base_lacks, server_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.lint.containers.shell import Command
+    from pytest_k8sha.models.scripts.shell import Command
 
 PROGRAMS = ("psql", "pg_dump", "pg_dumpall", "pg_restore", "pg_basebackup", "pg_isready")
 HOME = "/var/lib/postgresql"

@@ -6,8 +6,8 @@ import re
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.disaster_recovery.databases.client_session import LOGIN_REMEDY, ClientSession
-from pytest_k8sha.disaster_recovery.databases.engine import Login
+from pytest_k8sha.experiments.databases.client_session import LOGIN_REMEDY, ClientSession
+from pytest_k8sha.experiments.databases.engine import Login
 from pytest_k8sha.extension import Inconclusive, SqlRefused
 
 if TYPE_CHECKING:
@@ -35,7 +35,7 @@ _SQLSTATE = re.compile("[0-9A-Z]{5}")
 
 
 class Psql(ClientSession):
-    """Implements `pytest_k8sha.faults.probes.data_loss.stores.Sql` for one pod. ``host`` is the folder of the server's
+    """Implements `experiments.writes.data_loss.stores.Sql` for one pod. ``host`` is the folder of the server's
     socket, if it is not the default. Values are returned as strings: NULL is empty, and they must not contain line
     breaks."""
 

@@ -1,7 +1,7 @@
 """The settings with which PostgreSQL's images follow a server, and get their passwords."""
 
-from pytest_k8sha.disaster_recovery.multicluster.replicas.model import ReplicaReader
-from pytest_k8sha.disaster_recovery.multicluster.replicas.servers import ServerSettings
+from pytest_k8sha.checks.failover.replicas.model import ReplicaReader
+from pytest_k8sha.checks.failover.replicas.servers import ServerSettings
 from pytest_k8sha.systems.postgres.database import ENGINE
 
 _VARIABLES = {

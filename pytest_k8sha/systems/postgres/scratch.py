@@ -5,11 +5,11 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.restore.databases.dump_restore import DumpScripts, read_script
 from pytest_k8sha.core import commands
-from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpScripts, read_script
 
 if TYPE_CHECKING:
-    from pytest_k8sha.faults.probes.data_loss.stores import Sql
+    from pytest_k8sha.experiments.writes.data_loss.stores import Sql
 
 _SETTINGS = """SELECT name || ' = ' || quote_literal(setting) FROM pg_settings
 WHERE name IN ('shared_preload_libraries', 'max_locks_per_transaction', 'cron.database_name',

@@ -10,8 +10,8 @@ from dataclasses import replace
 from hashlib import pbkdf2_hmac, sha256
 from secrets import token_bytes
 
+from pytest_k8sha.experiments.writes.data_loss.stores import SqlStore
 from pytest_k8sha.extension import Record, Replication, Server, SqlRefused, Status
-from pytest_k8sha.faults.probes.data_loss.stores import SqlStore
 from pytest_k8sha.systems.postgres.psql import Psql
 
 TIMELINE = "substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)"
@@ -48,7 +48,7 @@ _FALSE = frozenset({"false", "off", "no", "0"})
 
 
 class PostgresSession:
-    """Implements `disaster_recovery.databases.engine.Session`. The tables are in the database ``postgres``."""
+    """Implements `experiments.databases.engine.Session`. The tables are in the database ``postgres``."""
 
     def __init__(self, sql: Psql) -> None:
         self._sql = sql

@@ -11,13 +11,13 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import Table
+from pytest_k8sha.checks.restore.databases.dump_restore import Table
 from pytest_k8sha.extension import SqlRefused
 from pytest_k8sha.systems.postgres.transactions import WRAPAROUND, Transactions
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
-    from pytest_k8sha.faults.probes.data_loss.stores import Sql
+    from pytest_k8sha.experiments.backups.plan import ApplicationPlan
+    from pytest_k8sha.experiments.writes.data_loss.stores import Sql
     from pytest_k8sha.systems.postgres.psql import Psql
 
 FULL_SAMPLE_BYTES = 1 << 17

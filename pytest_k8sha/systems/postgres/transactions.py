@@ -11,7 +11,7 @@ from pytest_k8sha.core.durations import HOUR
 from pytest_k8sha.extension import SqlRefused
 
 if TYPE_CHECKING:
-    from pytest_k8sha.faults.probes.data_loss.stores import Sql
+    from pytest_k8sha.experiments.writes.data_loss.stores import Sql
 
 LONGEST_TRANSACTION = HOUR
 """A transaction is assumed to commit within this many seconds of its first write."""

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.kubernetes.conditions import conditions_of, is_condition_outdated
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.extension import Cause, Problem, Scope, check, condition, resource_check
-from pytest_k8sha.rules.lint.engine.finding import severity_of
-from pytest_k8sha.rules.workloads.results import require
+from pytest_k8sha.lint.engine.finding import severity_of
+from pytest_k8sha.models.workloads.results import require
 from pytest_k8sha.systems.prometheus import GROUP
 from pytest_k8sha.systems.prometheus.mistakes import NOT_ANALYZED, UNUSED
 

@@ -19,13 +19,13 @@ from pytest_k8sha.core.network import http_request
 from pytest_k8sha.core.network.http_auth import HttpAuth
 from pytest_k8sha.core.safety.redact import MASK, Redactor
 from pytest_k8sha.core.text import one_line
-from pytest_k8sha.extension import Inconclusive, redact_text
-from pytest_k8sha.faults.probes.metric_sources import (
+from pytest_k8sha.experiments.probes.metric_sources import (
     ClusterAges,
     LoadedRule,
     MetricSample,
     MissingSeries,
 )
+from pytest_k8sha.extension import Inconclusive, redact_text
 from pytest_k8sha.systems.prometheus import promql, sigv4
 from pytest_k8sha.systems.prometheus.series_search import SeriesSearch
 

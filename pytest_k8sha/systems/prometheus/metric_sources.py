@@ -5,12 +5,12 @@ from __future__ import annotations
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.catalogue.system_checks import lacks_system
 from pytest_k8sha.core.errors import FileProblem
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.yaml_io.documents import parse_file
+from pytest_k8sha.experiments.probes.metric_sources import DeclaredRule
 from pytest_k8sha.extension import FileProblems, MetricSource, ObjectRef
-from pytest_k8sha.faults.probes.metric_sources import DeclaredRule
-from pytest_k8sha.rules.system_checks import lacks_system
 from pytest_k8sha.systems.prometheus import GROUP, promql
 from pytest_k8sha.systems.prometheus.client import Client
 from pytest_k8sha.systems.prometheus.fields import mappings

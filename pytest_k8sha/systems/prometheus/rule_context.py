@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
 
-from pytest_k8sha.rules.lint.for_systems.config_files import embedded_documents
+from pytest_k8sha.lint.for_systems.config_files import embedded_documents
 from pytest_k8sha.systems.prometheus import GROUP, promql
 from pytest_k8sha.systems.prometheus.fields import mappings
 from pytest_k8sha.systems.prometheus.file_types import is_configuration, is_rule_file

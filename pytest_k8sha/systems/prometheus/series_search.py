@@ -13,7 +13,7 @@ from difflib import SequenceMatcher
 
 import promql_parser as ast
 
-from pytest_k8sha.faults.probes.metric_sources import MissingSeries
+from pytest_k8sha.experiments.probes.metric_sources import MissingSeries
 from pytest_k8sha.systems.prometheus import exporters, promql
 from pytest_k8sha.systems.prometheus.expression_rules import ABSENT
 

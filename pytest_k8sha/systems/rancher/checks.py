@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.tenancy import controls
 from pytest_k8sha.core.kubernetes.quantity import format_quantity, is_quantity, parse
 from pytest_k8sha.extension import (
     Cause,
@@ -23,9 +24,8 @@ from pytest_k8sha.extension import (
     resource_check,
     value_at,
 )
-from pytest_k8sha.rules.workloads.resource_checks import evaluate_object
-from pytest_k8sha.rules.workloads.results import require
-from pytest_k8sha.suites.tenancy import controls
+from pytest_k8sha.models.workloads.resource_checks import evaluate_object
+from pytest_k8sha.models.workloads.results import require
 from pytest_k8sha.systems.rancher import API_VERSION, GROUP, QUOTA_LABEL
 from pytest_k8sha.systems.rancher.namespace_managers import PROJECT
 

@@ -12,7 +12,7 @@ from pytest_k8sha.extension import (
     labels_of,
     lint_rule,
 )
-from pytest_k8sha.rules.lint.tenants.rules import HIERARCHY
+from pytest_k8sha.lint.tenants.rules import HIERARCHY
 from pytest_k8sha.systems.rancher import GROUP
 from pytest_k8sha.systems.rancher.namespace_managers import PROJECT
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from pytest_k8sha.extension import NamespaceManager
-from pytest_k8sha.rules.tenancy.discovery.namespace_owners import Owner
+from pytest_k8sha.models.tenants.discovery.namespace_owners import Owner
 
 NAME = "Rancher"
 PROJECT = "field.cattle.io/projectId"

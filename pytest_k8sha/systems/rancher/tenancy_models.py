@@ -12,8 +12,8 @@ from pytest_k8sha.extension import (
     labels_of,
     value_at,
 )
-from pytest_k8sha.rules.tenancy import template
-from pytest_k8sha.rules.tenancy.permissions import rbac_rules
+from pytest_k8sha.models.rbac import rbac_rules
+from pytest_k8sha.models.tenants import template
 from pytest_k8sha.systems.rancher import API_VERSION, QUOTA_LABEL, SYSTEM
 from pytest_k8sha.systems.rancher.checks import LOCAL, SHARE, TOTAL, amounts
 from pytest_k8sha.systems.rancher.namespace_managers import PROJECT

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.kubernetes.flags import command_line
-from pytest_k8sha.disaster_recovery.databases.client_session import ClientSession
+from pytest_k8sha.experiments.databases.client_session import ClientSession
 from pytest_k8sha.extension import Inconclusive, K8shaError, SqlRefused
 
 if TYPE_CHECKING:

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.flags import command_line
 from pytest_k8sha.core.kubernetes.image_names import program_of
-from pytest_k8sha.disaster_recovery.databases.operators import primary_of
-from pytest_k8sha.disaster_recovery.databases.pod_database import STATEMENT_TIMEOUT
+from pytest_k8sha.experiments.databases.operators import primary_of
+from pytest_k8sha.experiments.databases.pod_database import STATEMENT_TIMEOUT
 from pytest_k8sha.extension import (
     Endpoint,
     Engine,
@@ -31,8 +31,8 @@ from pytest_k8sha.systems.redis.client import Client
 from pytest_k8sha.systems.redis.session import RedisSession
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpScripts, Table
-    from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
+    from pytest_k8sha.checks.restore.databases.dump_restore import DumpScripts, Table
+    from pytest_k8sha.experiments.backups.plan import ApplicationPlan
     from pytest_k8sha.extension import Replication
 
 # The keys of a volume that keeps no data beyond its pod. Every volume has the key "name".

@@ -8,13 +8,13 @@ from collections.abc import Mapping
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core import commands
-from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import (
+from pytest_k8sha.checks.restore.databases.dump_restore import (
     DumpScripts,
     Table,
     read_script,
     sample_width,
 )
+from pytest_k8sha.core import commands
 from pytest_k8sha.extension import nonce
 
 if TYPE_CHECKING:

@@ -4,10 +4,10 @@ import re
 from collections.abc import Iterator
 
 from pytest_k8sha.extension import Container, Finding, Image, LintRules, lint_rule
-from pytest_k8sha.rules.lint.containers import memory
-from pytest_k8sha.rules.lint.containers.settings import setting
-from pytest_k8sha.rules.lint.declarations import ALL_IMAGES
-from pytest_k8sha.rules.lint.for_systems.system_rules import Dump, Server, base_lacks
+from pytest_k8sha.lint.containers import memory
+from pytest_k8sha.lint.containers.settings import setting
+from pytest_k8sha.lint.declarations import ALL_IMAGES
+from pytest_k8sha.lint.for_systems.system_rules import Dump, Server, base_lacks
 
 REDIS = ("redis-server", "redis-cli")
 VALKEY = ("valkey-server", "valkey-cli")

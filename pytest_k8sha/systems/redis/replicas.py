@@ -1,7 +1,7 @@
 """The settings with which the images of Redis and Valkey follow a server, and get its password."""
 
-from pytest_k8sha.disaster_recovery.multicluster.replicas.model import ReplicaReader
-from pytest_k8sha.disaster_recovery.multicluster.replicas.servers import ServerSettings
+from pytest_k8sha.checks.failover.replicas.model import ReplicaReader
+from pytest_k8sha.checks.failover.replicas.servers import ServerSettings
 from pytest_k8sha.systems.redis.database import DATABASE_ENGINES
 
 _OWN = ("REDIS_PASSWORD", "VALKEY_PASSWORD")

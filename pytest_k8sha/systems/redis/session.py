@@ -86,7 +86,7 @@ def _hash_tag(slot: int) -> int:
 
 
 class RedisSession(Client):
-    """Implements `pytest_k8sha.disaster_recovery.databases.engine.Session`."""
+    """Implements `pytest_k8sha.experiments.databases.engine.Session`."""
 
     def __init__(
         self, server: Server, timeout: float, wait_for_replicas: int = 0, monitored: str = ""

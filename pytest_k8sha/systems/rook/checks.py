@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.durations import seconds
-from pytest_k8sha.extension import Cause, NotEvaluated, Problem, check, redact_text
-from pytest_k8sha.rules.workloads.model import age
-from pytest_k8sha.suites.availability.stateful.storage import (
+from pytest_k8sha.checks.availability.stateful.storage import (
     COPIES,
     REDUNDANCY_CONTROLS,
     StorageHealthRule,
     judge_all,
     report_problems,
 )
+from pytest_k8sha.core.durations import seconds
+from pytest_k8sha.extension import Cause, NotEvaluated, Problem, check, redact_text
+from pytest_k8sha.models.workloads.model import age
 from pytest_k8sha.systems.rook.failure_domains import monitor_problems, pool_problems
 from pytest_k8sha.systems.rook.fixes import fix_cluster, fix_pools, ready_daemons
 from pytest_k8sha.systems.rook.manifest_checks import redundancy

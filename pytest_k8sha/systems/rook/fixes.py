@@ -5,13 +5,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.checks.availability.stateful.storage import COPIES
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.kubernetes import node_affinity, taints
 from pytest_k8sha.core.kubernetes.node_status import is_schedulable
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.extension import Fix, labels_of, value_at
-from pytest_k8sha.rules.workloads.resource_checks import describe_patch
-from pytest_k8sha.suites.availability.stateful.storage import COPIES
+from pytest_k8sha.models.workloads.resource_checks import describe_patch
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Object, Problem

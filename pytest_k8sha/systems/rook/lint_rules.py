@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 
 from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Scope, lint_rule, value_at
-from pytest_k8sha.rules.lint.for_systems.mistakes import IGNORED, STORAGE, VERSIONS
+from pytest_k8sha.lint.for_systems.mistakes import IGNORED, STORAGE, VERSIONS
 
 GROUP = "ceph.rook.io"
 OLDEST_CEPH = 19

@@ -6,11 +6,11 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.workloads.resource_checks import evaluate_object
+from pytest_k8sha.models.workloads.resource_checks import evaluate_object
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.workloads.manifests import Manifests
+    from pytest_k8sha.models.workloads.manifests import Manifests
 
 _KINDS = ("CephCluster", "CephBlockPool", "CephFilesystem", "CephObjectStore")
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.availability.stateful.storage import COPIES
 from pytest_k8sha.extension import Problem
-from pytest_k8sha.suites.availability.stateful.storage import COPIES
 from pytest_k8sha.systems.rook.fixes import DAEMONS
 
 if TYPE_CHECKING:

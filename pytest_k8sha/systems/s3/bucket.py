@@ -12,12 +12,12 @@ from typing import TYPE_CHECKING, Any, Protocol
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.core.network import api_only
-from pytest_k8sha.disaster_recovery.backup.files import below
+from pytest_k8sha.experiments.backups.files import below
+from pytest_k8sha.experiments.probes.interval import Interval
 from pytest_k8sha.extension import EnvironmentFailure, Inconclusive
-from pytest_k8sha.faults.probes.interval import Interval
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan
+    from pytest_k8sha.experiments.backups.plan import ObjectStorePlan
 
 
 # The error codes with which S3 says that a bucket or an object does not have a setting.

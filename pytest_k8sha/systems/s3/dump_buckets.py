@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import closing
 
-from pytest_k8sha.disaster_recovery.backup.databases.dump_stores import StoredFile
-from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan, ObjectStorePlan
+from pytest_k8sha.checks.restore.databases.dump_stores import StoredFile
+from pytest_k8sha.experiments.backups.plan import ApplicationPlan, ObjectStorePlan
 from pytest_k8sha.extension import Inconclusive
 from pytest_k8sha.systems.s3.bucket import S3
 

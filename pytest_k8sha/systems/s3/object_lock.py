@@ -11,7 +11,7 @@ from pytest_k8sha.core.durations import DAY, HOUR
 from pytest_k8sha.systems.s3.bucket import Care, Item, Retention
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan
+    from pytest_k8sha.experiments.backups.plan import ObjectStorePlan
     from pytest_k8sha.extension import Judge
 
 UPLOAD_TIME = HOUR

@@ -9,7 +9,7 @@ from contextlib import contextmanager, suppress
 
 from pytest_k8sha.core import limits
 from pytest_k8sha.extension import EnvironmentFailure
-from pytest_k8sha.reports.nightly.store import size_limit, split_bucket
+from pytest_k8sha.results.store import size_limit, split_bucket
 from pytest_k8sha.systems.s3.bucket import s3_client
 
 _ALREADY_EXISTS = frozenset({"PreconditionFailed", "ConditionalRequestConflict"})

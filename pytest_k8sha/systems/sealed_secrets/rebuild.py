@@ -6,12 +6,8 @@ import re
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.commands import command
-from pytest_k8sha.core.kubernetes.flags import command_line, flag_value
-from pytest_k8sha.core.kubernetes.image_names import program_of
-from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
-from pytest_k8sha.disaster_recovery.backup.rebuild.configuration import Configuration
-from pytest_k8sha.disaster_recovery.backup.rebuild.support import (
+from pytest_k8sha.checks.restore.rebuild.configuration import Configuration
+from pytest_k8sha.checks.restore.rebuild.support import (
     Declaration,
     GeneratedSecret,
     NeededObject,
@@ -19,6 +15,10 @@ from pytest_k8sha.disaster_recovery.backup.rebuild.support import (
     Use,
     secret_beside,
 )
+from pytest_k8sha.core.commands import command
+from pytest_k8sha.core.kubernetes.flags import command_line, flag_value
+from pytest_k8sha.core.kubernetes.image_names import program_of
+from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
 from pytest_k8sha.extension import (
     ObjectRef,
     labels_of,
@@ -27,7 +27,7 @@ from pytest_k8sha.extension import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
+    from pytest_k8sha.models.backups.objects import ClusterObjects
 
 KEY_LABEL = "sealedsecrets.bitnami.com/sealed-secrets-key"
 _GENERATED_NAME = re.compile(r"sealed-secrets-key[a-z0-9]{5}")

@@ -9,7 +9,7 @@ from pytest_k8sha.extension import AddressRange, Membership, Object, RangeSource
 from pytest_k8sha.systems.submariner import GROUP
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.address_ranges import Purpose, Reader
+    from pytest_k8sha.models.network.address_ranges import Purpose, Reader
 
 FIELDS: dict[Purpose, str] = {
     "pods": "cluster_cidr",

@@ -7,6 +7,8 @@ import re
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.failover.addresses import judge_mistakes
+from pytest_k8sha.checks.failover.service_dns import NETWORK_CONTROLS
 from pytest_k8sha.core import clock
 from pytest_k8sha.extension import (
     AddressRange,
@@ -21,9 +23,7 @@ from pytest_k8sha.extension import (
     resource_check,
     value_at,
 )
-from pytest_k8sha.rules.workloads.results import require
-from pytest_k8sha.suites.failover.addresses import judge_mistakes
-from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
+from pytest_k8sha.models.workloads.results import require
 from pytest_k8sha.systems.submariner import GROUP
 from pytest_k8sha.systems.submariner.lint_rules import cluster_mistakes
 

@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 
 from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Scope, lint_rule, name_of
-from pytest_k8sha.rules.address_ranges import NOUNS, overlaps_between
-from pytest_k8sha.rules.lint.for_systems.network_rules import RANGES
+from pytest_k8sha.lint.for_systems.network_rules import RANGES
+from pytest_k8sha.models.network.address_ranges import NOUNS, overlaps_between
 from pytest_k8sha.systems.submariner import GROUP
 from pytest_k8sha.systems.submariner.address_ranges import FIELDS, ranges_of, routed
 

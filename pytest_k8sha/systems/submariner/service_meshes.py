@@ -1,7 +1,7 @@
 """How the cross-cluster trial uses Submariner: Lighthouse resolves a name to the local cluster while it has pods."""
 
 from pytest_k8sha.extension import ClusterFailover, MeshService, NotEvaluated, Object, ServiceMesh
-from pytest_k8sha.rules.address_ranges import cluster_reader
+from pytest_k8sha.models.network.address_ranges import cluster_reader
 from pytest_k8sha.systems.submariner import GROUP
 from pytest_k8sha.systems.submariner.address_ranges import membership
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from pytest_k8sha.checks.tenancy import controls
 from pytest_k8sha.core.kubernetes.quantity import is_quantity, parse
 from pytest_k8sha.extension import (
     Cause,
@@ -12,9 +13,11 @@ from pytest_k8sha.extension import (
     resource_check,
     value_at,
 )
-from pytest_k8sha.rules.tenancy.models.tenant_crd import API, KIND, messages
-from pytest_k8sha.rules.tenancy.models.tenant_schemas import has_handbook_schema, normalized
-from pytest_k8sha.suites.tenancy import controls
+from pytest_k8sha.models.tenants.tenancy_models.tenant_crd import API, KIND, messages
+from pytest_k8sha.models.tenants.tenancy_models.tenant_schemas import (
+    has_handbook_schema,
+    normalized,
+)
 
 
 @resource_check(

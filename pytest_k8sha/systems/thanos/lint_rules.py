@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import durations
 from pytest_k8sha.core.kubernetes.flags import flag_value
 from pytest_k8sha.extension import FieldPath, Image, LintRules, Rule, lint_rule, value_at
-from pytest_k8sha.rules.lint.containers import settings
+from pytest_k8sha.lint.containers import settings
 from pytest_k8sha.systems.prometheus.mistakes import OTHER_CLUSTER
 from pytest_k8sha.systems.thanos import GROUP
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Container, Finding
-    from pytest_k8sha.rules.lint.containers.settings import Setting
+    from pytest_k8sha.lint.containers.settings import Setting
 
 _IMAGE = Image(repositories=("quay.io/thanos/thanos", "thanosio/thanos", "bitnami/thanos"))
 

@@ -7,16 +7,16 @@ from collections.abc import Iterator
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.tenancy.controls import NETWORK_SEGMENTATION
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import SystemAbsent
 from pytest_k8sha.core.kubernetes.timestamps import parse_timestamp
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.extension import ApiError, Cause, ObjectRef, check, labels_of, name_of, value_at
-from pytest_k8sha.rules.lint.engine.finding import source_of
-from pytest_k8sha.rules.tenancy.network.endpoints import Namespace
-from pytest_k8sha.rules.tenancy.network.rules import Rules
-from pytest_k8sha.rules.workloads.controls import REDUNDANCY
-from pytest_k8sha.suites.tenancy.controls import NETWORK_SEGMENTATION
+from pytest_k8sha.lint.engine.finding import source_of
+from pytest_k8sha.models.network.endpoints import Namespace
+from pytest_k8sha.models.network.rules import Rules
+from pytest_k8sha.models.workloads.controls import REDUNDANCY
 from pytest_k8sha.systems.vcluster.host_network import MANAGED_BY, Gap, HostNetwork
 from pytest_k8sha.systems.vcluster.values import host_access, switched_on
 

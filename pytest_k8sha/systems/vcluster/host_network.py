@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
-from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
-from pytest_k8sha.rules.tenancy.network.evaluate import evaluate, is_port, judge, selects
+from pytest_k8sha.models.network.endpoints import Namespace, Pod
+from pytest_k8sha.models.network.evaluate import evaluate, is_port, judge, selects
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.tenancy.network.policy import Policy
+    from pytest_k8sha.models.network.policy import Policy
 
 MANAGED_BY = "vcluster.loft.sh/managed-by"
 """The label of the guest's pods on the host. Its value is the name of the vcluster."""

@@ -19,10 +19,10 @@ from pytest_k8sha.extension import (
     name_of,
     value_at,
 )
-from pytest_k8sha.rules.lint.engine.documents import TWICE
-from pytest_k8sha.rules.lint.engine.finding import moved, source_of
-from pytest_k8sha.rules.lint.for_systems.guest_rules import at
-from pytest_k8sha.rules.lint.for_systems.mistakes import IGNORED
+from pytest_k8sha.lint.engine.documents import TWICE
+from pytest_k8sha.lint.engine.finding import moved, source_of
+from pytest_k8sha.lint.for_systems.guest_rules import at
+from pytest_k8sha.lint.for_systems.mistakes import IGNORED
 from pytest_k8sha.systems.vcluster import values
 
 if TYPE_CHECKING:
@@ -145,8 +145,8 @@ def _network_policy(obj: Object, scope: Scope) -> Iterator[Finding]:
 def _connections(obj: Object, labels: dict[str, str], together: list[Object]) -> Iterator[Finding]:
     """Reports at ``obj`` the connections that the policies ``together`` wrongly block or leave open."""
     # These imports are slow, and rarely needed.
-    from pytest_k8sha.rules.tenancy.network import policy
-    from pytest_k8sha.rules.tenancy.network.endpoints import Namespace
+    from pytest_k8sha.models.network import policy
+    from pytest_k8sha.models.network.endpoints import Namespace
     from pytest_k8sha.systems.vcluster.host_network import MANAGED_BY, HostNetwork
 
     try:

@@ -12,8 +12,8 @@ from pydantic import Field
 from pytest_k8sha.clusters.spec import PersonaSpec
 from pytest_k8sha.core.yaml_io.documents import parse_file, single_mapping
 from pytest_k8sha.extension import FileProblems, GuestModel, UsageError
-from pytest_k8sha.rules.tenancy.guests.access import Access
-from pytest_k8sha.rules.tenancy.guests.model import Guest, GuestOptions
+from pytest_k8sha.models.tenants.guests.access import Access
+from pytest_k8sha.models.tenants.guests.model import Guest, GuestOptions
 from pytest_k8sha.systems.vcluster import SYSTEM
 
 if TYPE_CHECKING:

@@ -25,8 +25,8 @@ from pytest_k8sha.extension import (
     formats_in,
     lint_rule,
 )
-from pytest_k8sha.rules.lint.engine.structure import describe_type
-from pytest_k8sha.rules.lint.for_systems.guest_rules import NOT_CONFINED
+from pytest_k8sha.lint.engine.structure import describe_type
+from pytest_k8sha.lint.for_systems.guest_rules import NOT_CONFINED
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node

@@ -5,14 +5,19 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.checks.restore.controls import BACKUP
 from pytest_k8sha.clusters.kube import normalize
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.durations import DAY, HOUR
 from pytest_k8sha.core.kubernetes.objects import with_default_spec
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.plan_file import duration
-from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
-from pytest_k8sha.disaster_recovery.backup.manifests import completeness
+from pytest_k8sha.core.verdicts.judge import about
+from pytest_k8sha.experiments.backups.manifests import backup as backups
+from pytest_k8sha.experiments.backups.manifests import completeness
+from pytest_k8sha.experiments.probes.cluster_health import control_plane
+from pytest_k8sha.experiments.probes.interval import Interval
+from pytest_k8sha.experiments.probes.thresholds import check_age
 from pytest_k8sha.extension import (
     Cause,
     ObjectRef,
@@ -22,11 +27,6 @@ from pytest_k8sha.extension import (
     redact_text,
     value_at,
 )
-from pytest_k8sha.faults.probes.cluster_health import control_plane
-from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.faults.probes.thresholds import check_age
-from pytest_k8sha.rules.judge import about
-from pytest_k8sha.suites.restore.controls import BACKUP
 from pytest_k8sha.systems.velero import expected
 from pytest_k8sha.systems.velero.archive import API, Stored
 from pytest_k8sha.systems.velero.schedules import inactive_reason, omissions_of, resume, template_of

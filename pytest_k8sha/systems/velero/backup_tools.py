@@ -9,14 +9,15 @@ from difflib import SequenceMatcher
 from functools import cached_property
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.restore.coverage.obstacles import missing_secret
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
 from pytest_k8sha.core.finding import RootCause, ref_of
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.text import listed
-from pytest_k8sha.disaster_recovery.backup.coverage import claims as cluster_claims
-from pytest_k8sha.disaster_recovery.backup.coverage.objects import REDACTED, is_redacted
-from pytest_k8sha.disaster_recovery.backup.coverage.obstacles import missing_secret
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
+from pytest_k8sha.extension import is_being_deleted, labels_of, name_of, value_at
+from pytest_k8sha.models.backups import claims as cluster_claims
+from pytest_k8sha.models.backups.objects import REDACTED, is_redacted
+from pytest_k8sha.models.backups.tools import (
     OUTSIDE,
     RECENT,
     THEN_BACK_UP,
@@ -25,7 +26,6 @@ from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
     State,
     Store,
 )
-from pytest_k8sha.extension import is_being_deleted, labels_of, name_of, value_at
 from pytest_k8sha.systems.velero import last_success, policies
 from pytest_k8sha.systems.velero.installation import GROUP, Installation, started
 from pytest_k8sha.systems.velero.namespace_backup import VeleroBackup
@@ -58,10 +58,10 @@ from pytest_k8sha.systems.velero.template import (
 from pytest_k8sha.systems.velero.volume_methods import Method, VolumeMethods
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
-    from pytest_k8sha.disaster_recovery.backup.coverage.recency import Recency
+    from pytest_k8sha.checks.restore.coverage.recency import Recency
     from pytest_k8sha.extension import Object
+    from pytest_k8sha.models.backups.claims import Claim
+    from pytest_k8sha.models.backups.objects import ClusterObjects
 
 _UNCLAIMED = {"Available", "Released", "Failed"}
 _SIMILAR = 0.75

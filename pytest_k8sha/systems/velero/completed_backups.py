@@ -12,8 +12,8 @@ from pytest_k8sha.systems.velero.scope import has_redacted_scope
 from pytest_k8sha.systems.velero.template import includes
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
     from pytest_k8sha.extension import Object
+    from pytest_k8sha.models.backups.objects import ClusterObjects
 
 
 def recovery_point(backup: Object) -> str:

@@ -11,8 +11,10 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.checks.restore.controls import BACKUP
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
+from pytest_k8sha.core.verdicts.judge import about
 from pytest_k8sha.extension import (
     Cause,
     NotEvaluated,
@@ -22,8 +24,6 @@ from pytest_k8sha.extension import (
     labels_of,
     selects,
 )
-from pytest_k8sha.rules.judge import about
-from pytest_k8sha.suites.restore.controls import BACKUP
 from pytest_k8sha.systems.velero.template import includes
 
 if TYPE_CHECKING:

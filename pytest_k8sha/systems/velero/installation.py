@@ -12,8 +12,8 @@ from pytest_k8sha.core.kubernetes.image_names import program_of, split_image
 from pytest_k8sha.extension import labels_of, name_of, owner_of, value_at
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
     from pytest_k8sha.extension import Object
+    from pytest_k8sha.models.backups.objects import ClusterObjects
 
 GROUP = "velero.io"
 NODE_AGENTS = frozenset({"node-agent", "node-agent-windows", "restic"})

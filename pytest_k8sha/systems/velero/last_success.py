@@ -6,14 +6,14 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.restore.controls import BACKUP
+from pytest_k8sha.checks.restore.coverage.recency import Recency, recency
 from pytest_k8sha.clusters.kube import cron
 from pytest_k8sha.core.commands import command
 from pytest_k8sha.core.durations import HOUR
 from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
-from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects, is_redacted
-from pytest_k8sha.disaster_recovery.backup.coverage.recency import Recency, recency
 from pytest_k8sha.extension import Cause, Finding, NotEvaluated, check, name_of, value_at
-from pytest_k8sha.suites.restore.controls import BACKUP
+from pytest_k8sha.models.backups.objects import ClusterObjects, is_redacted
 from pytest_k8sha.systems.velero.completed_backups import (
     defect_of,
     doubt_about,

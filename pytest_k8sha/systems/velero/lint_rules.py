@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.selectors import text
 from pytest_k8sha.extension import FieldPath, LintRules, labels_of, lint_rule, selects, value_at
-from pytest_k8sha.rules.lint.containers.backups import HIDDEN_FAILURE, script_mistakes
-from pytest_k8sha.rules.lint.containers.pods import Pod, script_of
-from pytest_k8sha.rules.lint.for_systems.mistakes import INCOMPLETE_BACKUP
+from pytest_k8sha.lint.containers.backups import HIDDEN_FAILURE, script_mistakes
+from pytest_k8sha.lint.containers.pods import Pod, script_of
+from pytest_k8sha.lint.for_systems.mistakes import INCOMPLETE_BACKUP
 from pytest_k8sha.systems.velero.template import CLAIMS, Choice, includes
 
 if TYPE_CHECKING:

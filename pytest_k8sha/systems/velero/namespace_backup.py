@@ -13,17 +13,17 @@ from pytest_k8sha.clusters.verbs.references import ObjectName
 from pytest_k8sha.clusters.verbs.wait import Wait
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import ApiError, WaitFailed
-from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
-from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
-from pytest_k8sha.disaster_recovery.backup.manifests.restore import clean
-from pytest_k8sha.disaster_recovery.backup.namespaces.method import (
+from pytest_k8sha.experiments.backups.manifests.backup import Key
+from pytest_k8sha.experiments.backups.manifests.restore import clean
+from pytest_k8sha.experiments.backups.namespaces.method import (
     BackupFailed,
     RestoreFailed,
     Safeguards,
     SavedNamespace,
 )
-from pytest_k8sha.disaster_recovery.backup.namespaces.restore import require_bindable_claims
+from pytest_k8sha.experiments.backups.namespaces.restore import require_bindable_claims
 from pytest_k8sha.extension import Impact, WaitTimeout, annotations_of, name_of, nonce, value_at
+from pytest_k8sha.models.backups.objects import ClusterObjects
 from pytest_k8sha.systems.velero import operations, readiness, restore_request, restore_scope
 from pytest_k8sha.systems.velero.archive import API
 from pytest_k8sha.systems.velero.installation import GROUP
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from contextlib import ExitStack
 
     from pytest_k8sha.core.clock import Deadline
-    from pytest_k8sha.disaster_recovery.backup.namespaces.content import NamespaceContent
+    from pytest_k8sha.experiments.backups.namespaces.content import NamespaceContent
     from pytest_k8sha.extension import Cluster, Object
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks

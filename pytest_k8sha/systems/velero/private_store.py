@@ -17,7 +17,7 @@ from typing import Any
 from urllib.parse import parse_qsl, unquote, urlsplit
 from xml.sax.saxutils import escape
 
-from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan
+from pytest_k8sha.experiments.backups.plan import ObjectStorePlan
 from pytest_k8sha.systems.s3.bucket import opened
 
 _BUCKET = "backup"

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.disaster_recovery.backup.namespaces.method import BackupFailed, RestoreFailed
+from pytest_k8sha.experiments.backups.namespaces.method import BackupFailed, RestoreFailed
 from pytest_k8sha.extension import K8shaError, annotations_of, name_of, redact_text, value_at
 from pytest_k8sha.systems.velero.installation import GROUP, NODE_AGENTS, Installation
 from pytest_k8sha.systems.velero.volume_methods import file_backup_limit
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
-    from pytest_k8sha.disaster_recovery.backup.namespaces.content import NamespaceContent
+    from pytest_k8sha.experiments.backups.namespaces.content import NamespaceContent
     from pytest_k8sha.extension import Cluster, Object
+    from pytest_k8sha.models.backups.objects import ClusterObjects
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 

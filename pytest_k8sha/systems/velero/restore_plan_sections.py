@@ -8,7 +8,7 @@ from typing import Any, Self
 from pydantic import Field, field_validator, model_validator
 
 from pytest_k8sha.core.plan_file import PlanModel, Seconds
-from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan, RestorePlanSection
+from pytest_k8sha.experiments.backups.plan import ObjectStorePlan, RestorePlanSection
 
 
 class NewCluster(PlanModel):
@@ -92,7 +92,7 @@ class VeleroPlan(PlanModel):
     @field_validator("allow")
     @classmethod
     def _valid_rules(cls, rules: dict[str, Any]) -> dict[str, Any]:
-        from pytest_k8sha.rules.tenancy.network.policy import Spec
+        from pytest_k8sha.models.network.policy import Spec
 
         if rules.keys() - {"ingress", "egress"}:
             raise ValueError("only `ingress` and `egress` are allowed")

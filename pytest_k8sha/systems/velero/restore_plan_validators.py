@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.systems.velero import modifiers
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.plan import Plan
+    from pytest_k8sha.experiments.backups.plan import Plan
 
 
 def _validate_modifiers(plan: Plan) -> None:

@@ -8,13 +8,13 @@ from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.pod_templates import TEMPLATE_PATHS
-from pytest_k8sha.disaster_recovery.backup.isolation import startup_delay
+from pytest_k8sha.experiments.backups.isolation import startup_delay
+from pytest_k8sha.experiments.connections.probing import probe_pods
 from pytest_k8sha.extension import owner_of, value_at
-from pytest_k8sha.rules.tenancy.network.probing import probe_pods
 from pytest_k8sha.systems.velero.expected import without_velero_containers
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
+    from pytest_k8sha.experiments.backups.manifests.backup import Key
     from pytest_k8sha.extension import Cluster, Object
 
 VOLUMES, CLAIMS = "persistentvolumes", "persistentvolumeclaims"

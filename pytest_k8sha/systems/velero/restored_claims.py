@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.backup import real_restores
+from pytest_k8sha.experiments.backups import real_restores
 from pytest_k8sha.extension import (
     Judge,
     ObjectRef,

@@ -6,9 +6,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import changes
-from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
-from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
-from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
+from pytest_k8sha.experiments.backups.manifests import backup as backups
+from pytest_k8sha.experiments.backups.manifests.backup import Key
 from pytest_k8sha.extension import (
     Fix,
     Judge,
@@ -19,6 +18,7 @@ from pytest_k8sha.extension import (
     redact_text,
     value_at,
 )
+from pytest_k8sha.models.backups.objects import ClusterObjects
 from pytest_k8sha.systems.velero import expected, policies
 from pytest_k8sha.systems.velero.archive import API
 from pytest_k8sha.systems.velero.installation import Installation

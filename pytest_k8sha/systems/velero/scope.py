@@ -6,18 +6,14 @@ from collections.abc import Collection, Iterator, Mapping
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.checks.restore.controls import BACKUP
 from pytest_k8sha.core.finding import RootCause, ref_of
 from pytest_k8sha.core.kubernetes.selectors import text
 from pytest_k8sha.core.text import listed
-from pytest_k8sha.disaster_recovery.backup.coverage.objects import (
-    REDACTED,
-    ClusterObjects,
-    is_redacted,
-)
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import THEN_BACK_UP
 from pytest_k8sha.extension import Cause, Finding, NotEvaluated, check, labels_of, name_of
-from pytest_k8sha.rules.workloads.remedies import for_deployed
-from pytest_k8sha.suites.restore.controls import BACKUP
+from pytest_k8sha.models.backups.objects import REDACTED, ClusterObjects, is_redacted
+from pytest_k8sha.models.backups.tools import THEN_BACK_UP
+from pytest_k8sha.models.workloads.remedies import for_deployed
 from pytest_k8sha.systems.velero.installation import GROUP, Installation
 from pytest_k8sha.systems.velero.schedules import template_of
 from pytest_k8sha.systems.velero.template import (

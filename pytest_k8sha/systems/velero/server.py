@@ -28,7 +28,7 @@ from pytest_k8sha.systems.velero.archive import API
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.safety.journal import Journal
-    from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan
+    from pytest_k8sha.experiments.backups.plan import ObjectStorePlan
     from pytest_k8sha.extension import Cluster
 
 SERVER, PLUGIN = "velero", "velero-plugin-for-aws"

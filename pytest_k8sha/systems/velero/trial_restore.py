@@ -8,19 +8,22 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.checks.restore.controls import RESTORE
 from pytest_k8sha.clusters.cleanup.volume_cleanup import release_all
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local import sealing
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
-from pytest_k8sha.disaster_recovery.backup.isolation import kinds, startup_delay
-from pytest_k8sha.disaster_recovery.backup.isolation.namespaces import (
+from pytest_k8sha.experiments.backups.isolation import kinds, startup_delay
+from pytest_k8sha.experiments.backups.isolation.namespaces import (
     POSSIBLE_CAUSE,
     SUBJECT,
     RestoreIsolation,
 )
-from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
-from pytest_k8sha.disaster_recovery.backup.manifests import completeness
-from pytest_k8sha.disaster_recovery.backup.outcome.waiting import await_outcome
+from pytest_k8sha.experiments.backups.manifests import backup as backups
+from pytest_k8sha.experiments.backups.manifests import completeness
+from pytest_k8sha.experiments.backups.outcome.waiting import await_outcome
+from pytest_k8sha.experiments.probes.interval import Interval
+from pytest_k8sha.experiments.probes.thresholds import in_time
 from pytest_k8sha.extension import (
     Cause,
     Inconclusive,
@@ -28,9 +31,6 @@ from pytest_k8sha.extension import (
     K8shaError,
     check,
 )
-from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.faults.probes.thresholds import in_time
-from pytest_k8sha.suites.restore.controls import RESTORE
 from pytest_k8sha.systems.velero import (
     expected,
     hooks,
@@ -47,7 +47,7 @@ from pytest_k8sha.systems.velero.restore_scope import CLAIMS, VOLUMES
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.safety.journal import Journal
-    from pytest_k8sha.disaster_recovery.backup.plan import Plan
+    from pytest_k8sha.experiments.backups.plan import Plan
     from pytest_k8sha.extension import Cluster, Object
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 

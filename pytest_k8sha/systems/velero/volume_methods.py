@@ -12,15 +12,15 @@ from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pytest_k8sha.core.kubernetes.containers import volume_mounts
-from pytest_k8sha.disaster_recovery.backup.coverage.objects import REDACTED, is_redacted
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import OUTSIDE, State
 from pytest_k8sha.extension import annotations_of, labels_of, name_of, value_at
+from pytest_k8sha.models.backups.objects import REDACTED, is_redacted
+from pytest_k8sha.models.backups.tools import OUTSIDE, State
 from pytest_k8sha.systems.velero.template import LEFT_OUT
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
     from pytest_k8sha.extension import Object
+    from pytest_k8sha.models.backups.claims import Claim
+    from pytest_k8sha.models.backups.objects import ClusterObjects
     from pytest_k8sha.systems.velero.installation import Installation
     from pytest_k8sha.systems.velero.template import Choice
 

@@ -9,16 +9,16 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.checks.restore.controls import BACKUP
 from pytest_k8sha.core.commands import command
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.kubernetes.containers import volume_mounts
 from pytest_k8sha.core.kubernetes.storage import claims_of
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.backup import helper_pod
-from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
-from pytest_k8sha.disaster_recovery.backup.volumes import file_digests
+from pytest_k8sha.experiments.backups import helper_pod
+from pytest_k8sha.experiments.backups.manifests.backup import Key
+from pytest_k8sha.experiments.backups.volumes import file_digests
 from pytest_k8sha.extension import Cause, Impact, K8shaError, NotEvaluated, check, value_at
-from pytest_k8sha.suites.restore.controls import BACKUP
 from pytest_k8sha.systems.velero import expected
 from pytest_k8sha.systems.velero.volume_methods import file_backup_limit
 

@@ -7,20 +7,17 @@ from dataclasses import replace
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.restore.coverage.changes import BackupInput, change_since, data_inputs
+from pytest_k8sha.checks.restore.coverage.creation import awaiting_first_backup, is_newer
+from pytest_k8sha.checks.restore.coverage.obstacles import Obstacle, denied_upload
+from pytest_k8sha.checks.restore.coverage.recency import Recency, recency
 from pytest_k8sha.core import durations
 from pytest_k8sha.core.commands import command
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.timestamps import format_timestamp, parse_timestamp
-from pytest_k8sha.disaster_recovery.backup.coverage.changes import (
-    BackupInput,
-    change_since,
-    data_inputs,
-)
-from pytest_k8sha.disaster_recovery.backup.coverage.creation import awaiting_first_backup, is_newer
-from pytest_k8sha.disaster_recovery.backup.coverage.objects import REDACTED, is_redacted
-from pytest_k8sha.disaster_recovery.backup.coverage.obstacles import Obstacle, denied_upload
-from pytest_k8sha.disaster_recovery.backup.coverage.recency import Recency, recency
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
+from pytest_k8sha.extension import condition, labels_of, name_of, value_at
+from pytest_k8sha.models.backups.objects import REDACTED, is_redacted
+from pytest_k8sha.models.backups.tools import (
     OUTSIDE,
     RECENT,
     THEN_BACK_UP,
@@ -28,13 +25,12 @@ from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
     Coverage,
     State,
 )
-from pytest_k8sha.extension import condition, labels_of, name_of, value_at
 from pytest_k8sha.systems.volsync.destinations import Destination, Destinations
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
     from pytest_k8sha.extension import Object
+    from pytest_k8sha.models.backups.claims import Claim
+    from pytest_k8sha.models.backups.objects import ClusterObjects
 
 GROUP = "volsync.backube"
 _SKIPPED_EMPTY = "Directory is empty skipping backup"

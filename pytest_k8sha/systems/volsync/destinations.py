@@ -8,14 +8,14 @@ from dataclasses import dataclass, field
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.restore.coverage.stores import port_of, stores_of
 from pytest_k8sha.core.errors import K8shaError
-from pytest_k8sha.disaster_recovery.backup.coverage.objects import is_redacted
-from pytest_k8sha.disaster_recovery.backup.coverage.stores import port_of, stores_of
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import Store
+from pytest_k8sha.models.backups.objects import is_redacted
+from pytest_k8sha.models.backups.tools import Store
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
     from pytest_k8sha.extension import Object
+    from pytest_k8sha.models.backups.objects import ClusterObjects
 
 _REMOTE_REPOSITORIES = ("s3:", "rest:", "sftp:", "gs:", "b2:", "azure:", "swift:")
 _RCLONE_CLOUDS = {"s3", "b2", "azureblob", "google cloud storage", "drive", "dropbox", "onedrive"}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.disaster_recovery.backup.rebuild.support import (
+from pytest_k8sha.checks.restore.rebuild.support import (
     Declaration,
     NeededObject,
     RebuildSupport,
@@ -25,7 +25,7 @@ from pytest_k8sha.extension import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
+    from pytest_k8sha.models.backups.objects import ClusterObjects
 
 GROUP = "volsync.backube"
 _SECRET_FIELDS = {"restic": "repository", "kopia": "repository", "rclone": "rcloneConfig"}

@@ -7,18 +7,14 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.failover.replicas.model import DeclaredDatabase, PasswordRef, ReplicaReader
+from pytest_k8sha.checks.failover.replicas.servers import password_refs
 from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
-from pytest_k8sha.disaster_recovery.multicluster.replicas.model import (
-    DeclaredDatabase,
-    PasswordRef,
-    ReplicaReader,
-)
-from pytest_k8sha.disaster_recovery.multicluster.replicas.servers import password_refs
 from pytest_k8sha.extension import name_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
     from pytest_k8sha.extension import Object
+    from pytest_k8sha.models.backups.objects import ClusterObjects
 
 _NAME = "Zalando's operator"
 _SYSTEM_USERS = {"standby": "PGPASSWORD_STANDBY", "postgres": "PGPASSWORD_SUPERUSER"}

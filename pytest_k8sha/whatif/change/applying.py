@@ -23,8 +23,8 @@ from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.core.safety.redact import MASK
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.multicluster.drift import untracked
-from pytest_k8sha.rules.workloads.admission.admission_requests import Request
+from pytest_k8sha.models.admission.admission_requests import Request
+from pytest_k8sha.models.fleet.drift import untracked
 from pytest_k8sha.whatif.change import fields, merging, recreation
 from pytest_k8sha.whatif.change.effects import (
     SERVED_ELSEWHERE,

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.availability.workloads.disruptions import budgets
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.rules.workloads.disruptions import budgets
-from pytest_k8sha.rules.workloads.objects import subject
+from pytest_k8sha.models.workloads.objects import subject
 from pytest_k8sha.whatif import verdicts
 from pytest_k8sha.whatif.outcomes import FENCING
 

@@ -16,14 +16,14 @@ from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.model import PLATFORM, UNASSIGNED, ObjectRef
-from pytest_k8sha.rules.tenancy.network import port_ranges, unevaluated
-from pytest_k8sha.rules.tenancy.network.addons import NETWORK_ADDONS
-from pytest_k8sha.rules.tenancy.network.cluster_view import declared_ports
-from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
-from pytest_k8sha.rules.tenancy.network.evaluate import lets, selects, without_blanket_rules
-from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction, Policy
-from pytest_k8sha.rules.tenancy.network.port_ranges import PortRange
-from pytest_k8sha.rules.workloads.namespaces import is_system
+from pytest_k8sha.models.network import port_ranges, unevaluated
+from pytest_k8sha.models.network.addons import NETWORK_ADDONS
+from pytest_k8sha.models.network.cluster_view import declared_ports
+from pytest_k8sha.models.network.endpoints import Namespace, Pod
+from pytest_k8sha.models.network.evaluate import lets, selects, without_blanket_rules
+from pytest_k8sha.models.network.policy import DIRECTIONS, Direction, Policy
+from pytest_k8sha.models.network.port_ranges import PortRange
+from pytest_k8sha.models.workloads.namespaces import is_system
 from pytest_k8sha.whatif.change.effects import harmful
 from pytest_k8sha.whatif.change.manifests import Key
 

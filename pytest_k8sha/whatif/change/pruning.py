@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from pytest_k8sha.clusters.kube.changes import managed_by, tools_of
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of, owner_references
-from pytest_k8sha.rules.workloads.namespaces import is_system
+from pytest_k8sha.models.workloads.namespaces import is_system
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:

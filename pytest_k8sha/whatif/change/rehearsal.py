@@ -15,7 +15,7 @@ from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
 from pytest_k8sha.core.model import Impact
-from pytest_k8sha.rules.tenancy.network.rules import Rules
+from pytest_k8sha.models.network.rules import Rules
 from pytest_k8sha.whatif import unread_resources
 from pytest_k8sha.whatif.admission import Admission
 from pytest_k8sha.whatif.bare_copy import UsedCopy

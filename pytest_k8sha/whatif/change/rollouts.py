@@ -12,13 +12,9 @@ from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of, template_of
 from pytest_k8sha.core.kubernetes.rollouts import is_manual
 from pytest_k8sha.core.kubernetes.storage import claim_template_names
-from pytest_k8sha.rules.workloads.cluster_nodes.new_nodes import NewNodes
-from pytest_k8sha.rules.workloads.pod_specs.pod_references import (
-    CLUSTER_SCOPED,
-    Reference,
-    references,
-)
-from pytest_k8sha.rules.workloads.restarts import kubelet
+from pytest_k8sha.models.nodes.new_nodes import NewNodes
+from pytest_k8sha.models.restarts import kubelet
+from pytest_k8sha.models.workloads.pod_references import CLUSTER_SCOPED, Reference, references
 from pytest_k8sha.whatif import unschedulable
 from pytest_k8sha.whatif.change import settling
 from pytest_k8sha.whatif.change.effects import harmful

@@ -14,7 +14,7 @@ from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
 from pytest_k8sha.core.kubernetes.rollouts import is_settled, replica_counts
 from pytest_k8sha.core.wait import report_wait
-from pytest_k8sha.rules.workloads.workload import KINDS
+from pytest_k8sha.models.workloads.workload import KINDS
 from pytest_k8sha.whatif.change import binding
 from pytest_k8sha.whatif.change.manifests import Key
 

@@ -7,10 +7,10 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.availability.workloads.disruptions.updates import rollout
 from pytest_k8sha.core.finding import Finding, Subject
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.workloads.disruptions.updates import rollout
 from pytest_k8sha.whatif import unread_resources
 from pytest_k8sha.whatif.change.manifests import Key, index
 from pytest_k8sha.whatif.replicas import Replica, Source
@@ -18,7 +18,7 @@ from pytest_k8sha.whatif.replicas import Replica, Source
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.rules.tenancy.network.rules import Rules
+    from pytest_k8sha.models.network.rules import Rules
     from pytest_k8sha.whatif.bare_copy import UsedCopy
     from pytest_k8sha.whatif.change.pruning import Pruning
 

@@ -8,19 +8,19 @@ from enum import StrEnum
 from functools import partial
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.availability.restarts.placement import DEFAULT_SCHEDULERS
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.storage import claim_of
-from pytest_k8sha.rules.workloads.inventory import is_judged
-from pytest_k8sha.rules.workloads.restarts import next_pods
-from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod
-from pytest_k8sha.rules.workloads.restarts.placement import DEFAULT_SCHEDULERS
-from pytest_k8sha.rules.workloads.scaling import scale_to_zero
+from pytest_k8sha.models.restarts import next_pods
+from pytest_k8sha.models.restarts.next_pods import NextPod
+from pytest_k8sha.models.workloads import scale_to_zero
+from pytest_k8sha.models.workloads.inventory import is_judged
 from pytest_k8sha.whatif.replicas import Replica
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.rules.workloads.model import Inventory, Workload
+    from pytest_k8sha.models.workloads.model import Inventory, Workload
     from pytest_k8sha.whatif.replicas import Source
 
 

@@ -6,21 +6,21 @@ import re
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.availability.restarts.anti_affinity import AntiAffinity, later_runs
 from pytest_k8sha.core.finding import Finding, RootCause
 from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.kubernetes.versions import server_minor
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import listed
-from pytest_k8sha.rules.workloads.cluster_nodes.new_nodes import NewNodes
-from pytest_k8sha.rules.workloads.restarts import pod_security
-from pytest_k8sha.rules.workloads.restarts.admission import ENFORCE
-from pytest_k8sha.rules.workloads.restarts.anti_affinity import AntiAffinity, later_runs
+from pytest_k8sha.models.nodes.new_nodes import NewNodes
+from pytest_k8sha.models.restarts import pod_security
+from pytest_k8sha.models.restarts.admission import ENFORCE
 from pytest_k8sha.whatif import unschedulable
 from pytest_k8sha.whatif.future_pods.prediction import Occasion
 from pytest_k8sha.whatif.outcomes import CAPACITY
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod
+    from pytest_k8sha.models.restarts.next_pods import NextPod
     from pytest_k8sha.whatif.future_pods.trial import Start
     from pytest_k8sha.whatif.outcomes import Cause
     from pytest_k8sha.whatif.replicas import Source

@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.usage import figures
+from pytest_k8sha.models.usage import figures
 from pytest_k8sha.whatif import verdicts
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.usage.history import UsageHistory
+    from pytest_k8sha.core.verdicts.judge import Judge
+    from pytest_k8sha.models.usage.history import UsageHistory
     from pytest_k8sha.whatif.load.nodes import Resource
     from pytest_k8sha.whatif.load.prediction import NodeLoad, Prediction, WorkloadLoad
     from pytest_k8sha.whatif.outcomes import ScenarioOutcome

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.autoscalers import min_active_replicas, scale_target
 from pytest_k8sha.core.model import Purpose
-from pytest_k8sha.rules.workloads.purposes import purposes
+from pytest_k8sha.models.workloads.purposes import purposes
 from pytest_k8sha.whatif.load import autoscaling
 from pytest_k8sha.whatif.load.autoscaling import ScaleUp
 from pytest_k8sha.whatif.load.nodes import NodeDemand, NodeUsage, Resource

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.availability.restarts.cold_start import is_dns, uses_cluster_dns
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.rules.workloads.restarts.cold_start import is_dns, uses_cluster_dns
 from pytest_k8sha.whatif import scenarios
 from pytest_k8sha.whatif.outages.model import Outage, Running, some
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import NodeAutoscaler
+    from pytest_k8sha.models.nodes.node_autoscalers import NodeAutoscaler
     from pytest_k8sha.whatif.replicas import Replica, Source
     from pytest_k8sha.whatif.sweep import Sweep
 

@@ -9,9 +9,9 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.availability.restarts.cold_start import uses_cluster_dns
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
-from pytest_k8sha.rules.workloads.admission import admission_requests
-from pytest_k8sha.rules.workloads.restarts.cold_start import uses_cluster_dns
+from pytest_k8sha.models.admission import admission_requests
 from pytest_k8sha.whatif.outages.model import Outage, Running, some
 
 if TYPE_CHECKING:

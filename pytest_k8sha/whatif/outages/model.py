@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.text import listed
-from pytest_k8sha.rules.workloads.objects import newest
+from pytest_k8sha.models.workloads.objects import newest
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.rules.workloads.model import Inventory, Workload
+    from pytest_k8sha.models.workloads.model import Inventory, Workload
 
 
 @dataclass

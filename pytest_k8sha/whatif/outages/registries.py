@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.availability.restarts.registries import parse
 from pytest_k8sha.clusters.dependencies.graph import parts_of
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
@@ -13,16 +14,15 @@ from pytest_k8sha.core.kubernetes.containers import all_containers, long_running
 from pytest_k8sha.core.kubernetes.image_names import image_of
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.text import listed
-from pytest_k8sha.rules.workloads import remedies
-from pytest_k8sha.rules.workloads.inventory import is_judged
-from pytest_k8sha.rules.workloads.purposes import purposes
-from pytest_k8sha.rules.workloads.restarts.registries import parse
+from pytest_k8sha.models.workloads import remedies
+from pytest_k8sha.models.workloads.inventory import is_judged
+from pytest_k8sha.models.workloads.purposes import purposes
 from pytest_k8sha.whatif.outages.model import Outage, Running, running, some
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.graph import DependencyMap
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.rules.workloads.model import Inventory, Workload
+    from pytest_k8sha.models.workloads.model import Inventory, Workload
 
 
 class Registries:

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.kubernetes import node_affinity, pod_resources, storage
 from pytest_k8sha.core.kubernetes.default_classes import is_default_class
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
-from pytest_k8sha.rules.workloads.objects import newest
-from pytest_k8sha.rules.workloads.scheduler import volumes
+from pytest_k8sha.models.scheduler import volumes
+from pytest_k8sha.models.workloads.objects import newest
 from pytest_k8sha.whatif.standby.primary_volumes import drivers_of
 
 if TYPE_CHECKING:

@@ -13,12 +13,12 @@ from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.image_names import image_of
 from pytest_k8sha.core.kubernetes.objects import data_keys_of
 from pytest_k8sha.core.text import listed
-from pytest_k8sha.rules.workloads.pod_specs.pod_references import references
-from pytest_k8sha.rules.workloads.state import is_database
+from pytest_k8sha.models.workloads.pod_references import references
+from pytest_k8sha.models.workloads.state import is_database
 
 if TYPE_CHECKING:
+    from pytest_k8sha.checks.failover.standbys import WorkloadPair
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.disaster_recovery.multicluster.standbys import WorkloadPair
     from pytest_k8sha.whatif.standby.model import ClusterView
 
 _PROBES = ("startupProbe", "readinessProbe", "livenessProbe")

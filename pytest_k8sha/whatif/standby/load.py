@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from fractions import Fraction
 
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.rules.workloads.model import Workload
+    from pytest_k8sha.models.workloads.model import Workload
     from pytest_k8sha.whatif.replicas import Source
     from pytest_k8sha.whatif.standby.model import ClusterView, ScaleUp
 

@@ -7,15 +7,15 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from pytest_k8sha.checks.failover.standbys import WorkloadPair
     from pytest_k8sha.clusters.dependencies.graph import DependencyMap
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.clusters.usage.model import Usage
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.disaster_recovery.multicluster.standbys import WorkloadPair
-    from pytest_k8sha.rules.workloads.model import Inventory
-    from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
-    from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod
+    from pytest_k8sha.models.restarts.lookup import Lookup
+    from pytest_k8sha.models.restarts.next_pods import NextPod
+    from pytest_k8sha.models.workloads.model import Inventory
     from pytest_k8sha.whatif.replicas import Replica
 
 

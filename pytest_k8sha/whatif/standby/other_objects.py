@@ -16,13 +16,13 @@ from pytest_k8sha.core.kubernetes.objects import name_of, namespace_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import listed
-from pytest_k8sha.rules.workloads.namespaces import has_own_name, is_add_on, is_system
+from pytest_k8sha.models.workloads.namespaces import has_own_name, is_add_on, is_system
 from pytest_k8sha.whatif.standby.route_matches import matches_of
 
 if TYPE_CHECKING:
+    from pytest_k8sha.checks.failover.standbys import Pairing
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.disaster_recovery.multicluster.standbys import Pairing
     from pytest_k8sha.whatif.standby.model import ClusterView
 
 _NOT_COMPARED = {

@@ -14,7 +14,7 @@ from pytest_k8sha.core.text import listed
 from pytest_k8sha.whatif.outages.registries import registry_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.model import Workload
+    from pytest_k8sha.models.workloads.model import Workload
     from pytest_k8sha.whatif.standby.model import ClusterView, ScaleUp
 
 _DNS_NAMES = "external-dns.alpha.kubernetes.io/hostname"

@@ -13,12 +13,12 @@ from pytest_k8sha.core.kubernetes import node_affinity
 from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
 from pytest_k8sha.core.kubernetes.storage import claim_names, storage_class_of
 from pytest_k8sha.core.kubernetes.well_known_labels import BETA_REGION, REGION
-from pytest_k8sha.rules.workloads.scheduler import volumes
+from pytest_k8sha.models.scheduler import volumes
 
 if TYPE_CHECKING:
+    from pytest_k8sha.checks.failover.standbys import Pairing
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.disaster_recovery.multicluster.standbys import Pairing
-    from pytest_k8sha.rules.workloads.model import Inventory, Workload
+    from pytest_k8sha.models.workloads.model import Inventory, Workload
     from pytest_k8sha.whatif.standby.model import ClusterView
 
 _CLAIM_LABELS = {"region": (REGION, BETA_REGION), "zone": volumes.ZONE_KEYS}

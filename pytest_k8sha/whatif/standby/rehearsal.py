@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.errors import ApiError, Inconclusive
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.workloads.state import is_database
+from pytest_k8sha.models.workloads.state import is_database
 from pytest_k8sha.whatif.standby import load, primary_services, primary_volumes
 from pytest_k8sha.whatif.standby.other_objects import OtherObjects
 from pytest_k8sha.whatif.standby.routes import StandbyRoutes
@@ -19,8 +19,8 @@ from pytest_k8sha.whatif.standby.trial import ScaleUpTrial
 from pytest_k8sha.whatif.unread_resources import NEW_PODS, require
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.multicluster.standbys import Pairing
-    from pytest_k8sha.rules.workloads.model import Workload
+    from pytest_k8sha.checks.failover.standbys import Pairing
+    from pytest_k8sha.models.workloads.model import Workload
     from pytest_k8sha.whatif.replicas import Source
     from pytest_k8sha.whatif.standby.model import ClusterView, ScaleUp
     from pytest_k8sha.whatif.sweep import Sweep

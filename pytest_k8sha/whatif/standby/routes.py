@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.availability.networking import ingresses
 from pytest_k8sha.clusters.dependencies.routes import GATEWAY_API, ROUTE_KINDS
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.finding import Finding
@@ -16,12 +17,11 @@ from pytest_k8sha.core.kubernetes.ports import target_container, target_of, targ
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import listed
-from pytest_k8sha.rules.workloads.networking import ingresses
 from pytest_k8sha.whatif.standby.route_matches import RouteMatch, is_routed, matches_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.rules.workloads.model import Workload
+    from pytest_k8sha.models.workloads.model import Workload
     from pytest_k8sha.whatif.standby.model import ClusterView, ScaleUp
 
 _Key = tuple[str, str]

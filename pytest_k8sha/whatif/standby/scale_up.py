@@ -6,23 +6,24 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.availability.restarts import required_objects
+from pytest_k8sha.checks.availability.restarts.placement import DEFAULT_SCHEDULERS
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.kubernetes import default_classes
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.kubernetes.versions import server_minor
-from pytest_k8sha.rules.workloads.restarts import kubelet, next_pods, required_objects
-from pytest_k8sha.rules.workloads.restarts.admission import Admission
-from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod
-from pytest_k8sha.rules.workloads.restarts.placement import DEFAULT_SCHEDULERS
-from pytest_k8sha.rules.workloads.scaling import scale_to_zero
+from pytest_k8sha.models.restarts import kubelet, next_pods
+from pytest_k8sha.models.restarts.admission import Admission
+from pytest_k8sha.models.restarts.next_pods import NextPod
+from pytest_k8sha.models.workloads import scale_to_zero
 from pytest_k8sha.whatif.replicas import Replica
 from pytest_k8sha.whatif.standby import containers
 from pytest_k8sha.whatif.standby.claims import NewClaims
 from pytest_k8sha.whatif.standby.model import ClusterView, ScaleUp
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.multicluster.standbys import WorkloadPair
+    from pytest_k8sha.checks.failover.standbys import WorkloadPair
     from pytest_k8sha.whatif.replicas import Source
 
 

@@ -12,7 +12,7 @@ from pytest_k8sha.core.kubernetes import pod_quotas, pod_resources
 from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.endpoints import service_selects
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
-from pytest_k8sha.rules.workloads.restarts import resource_bounds
+from pytest_k8sha.models.restarts import resource_bounds
 from pytest_k8sha.whatif import unschedulable
 from pytest_k8sha.whatif.future_pods.prediction import FuturePod, Occasion
 from pytest_k8sha.whatif.future_pods.trial import Start, with_preemption_policy

@@ -6,8 +6,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, NamedTuple
 
+from pytest_k8sha.checks.availability.node_pools.generations import POOL_LABELS
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
-from pytest_k8sha.rules.workloads.node_pools.generations import POOL_LABELS
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.availability.node_pools.generations import UNIFORM_POOL_LABELS
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, name_of, value_at
@@ -23,9 +24,8 @@ from pytest_k8sha.core.kubernetes.well_known_labels import (
     REGION,
     ZONE,
 )
-from pytest_k8sha.rules.workloads.cluster_nodes import node_roles
-from pytest_k8sha.rules.workloads.node_pools.generations import UNIFORM_POOL_LABELS
-from pytest_k8sha.rules.workloads.objects import display_name
+from pytest_k8sha.models.nodes import node_roles
+from pytest_k8sha.models.workloads.objects import display_name
 from pytest_k8sha.whatif.upgrade import manual_labels, node_selectors
 from pytest_k8sha.whatif.upgrade.plan import STORAGE, WORKLOADS, Upgrade
 

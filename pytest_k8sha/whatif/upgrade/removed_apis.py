@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from pytest_k8sha.core.text import plural_of
-from pytest_k8sha.rules.lint.api_versions import SERVED
+from pytest_k8sha.lint.api_versions import SERVED
 
 _FLOW_CONTROL = "FlowSchema PriorityLevelConfiguration"
 _APPS = "ControllerRevision DaemonSet Deployment ReplicaSet StatefulSet"

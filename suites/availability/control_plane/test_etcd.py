@@ -1,6 +1,6 @@
 """etcd: its members, its quorum and its free space. Read-only."""
 
-from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.core.catalogue.declaration import include
 from pytest_k8sha.systems.etcd import member_checks
 
 test_members_of_etcd_agree = include(member_checks.check_members)

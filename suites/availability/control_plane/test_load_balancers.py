@@ -1,7 +1,7 @@
 """The load balancer in front of the API servers."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.availability.control_plane import virtual_address
+from pytest_k8sha.checks.availability.control_plane import virtual_address
+from pytest_k8sha.core.catalogue.declaration import include
 from pytest_k8sha.systems.haproxy import checks as haproxy
 from pytest_k8sha.systems.keepalived import checks as keepalived
 

@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.availability.control_plane import control_plane_loss
+from pytest_k8sha.checks.availability.control_plane import control_plane_loss
+from pytest_k8sha.core.catalogue.declaration import include
 
 if TYPE_CHECKING:
     from pytest_k8sha import Cluster, Judge
-    from pytest_k8sha.suites.availability.control_plane.loss_measurement import LossMeasurement
+    from pytest_k8sha.checks.availability.control_plane.loss_measurement import LossMeasurement
 
 
 @pytest.fixture
@@ -26,7 +26,7 @@ def loss_measurement(
     tmp_path: Path,
 ) -> LossMeasurement:
     """The probes and time limits that measure the loss of a member."""
-    from pytest_k8sha.suites.availability.control_plane.loss_measurement import LossMeasurement
+    from pytest_k8sha.checks.availability.control_plane.loss_measurement import LossMeasurement
 
     return LossMeasurement(cluster, judge, namespace, goals, availability, tmp_path)
 

@@ -7,16 +7,16 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.availability.disruptions import draining, node_loss, power_loss
+from pytest_k8sha.checks.availability.disruptions import draining, node_loss, power_loss
+from pytest_k8sha.core.catalogue.declaration import include
 
 if TYPE_CHECKING:
     from pytest_k8sha import Cluster, Judge
-    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
-    from pytest_k8sha.rules.workloads.model import Inventory
-    from pytest_k8sha.suites.availability.broken_workloads import BrokenWorkloads
-    from pytest_k8sha.suites.availability.disruptions.draining import DrainResult
-    from pytest_k8sha.suites.availability.disruptions.node_loss import NodeLossResult
+    from pytest_k8sha.checks.availability.broken_workloads import BrokenWorkloads
+    from pytest_k8sha.checks.availability.disruptions.draining import DrainResult
+    from pytest_k8sha.checks.availability.disruptions.node_loss import NodeLossResult
+    from pytest_k8sha.experiments.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.models.workloads.model import Inventory
 
 
 @pytest.fixture(scope="module")

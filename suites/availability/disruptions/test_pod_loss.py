@@ -1,8 +1,8 @@
 """Requests succeed while pods are updated, deleted, killed and frozen."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.availability.disruptions import pod_loss, rolling_update
-from pytest_k8sha.suites.availability.networking import sessions
+from pytest_k8sha.checks.availability.disruptions import pod_loss, rolling_update
+from pytest_k8sha.checks.availability.networking import sessions
+from pytest_k8sha.core.catalogue.declaration import include
 
 test_updates_lose_no_request = include(rolling_update.check_rollout)
 test_a_failed_image_pull_loses_no_request = include(rolling_update.check_unpullable_image)

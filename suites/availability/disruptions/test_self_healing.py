@@ -1,8 +1,8 @@
 """Self-healing: the cluster recovers from the loss of a leader, a node or a zone."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.availability.control_plane import leader_election
-from pytest_k8sha.suites.availability.disruptions import power_loss
+from pytest_k8sha.checks.availability.control_plane import leader_election
+from pytest_k8sha.checks.availability.disruptions import power_loss
+from pytest_k8sha.core.catalogue.declaration import include
 
 test_a_dead_leader_is_replaced = include(leader_election.check_leader_crash)
 test_a_hung_leader_is_replaced = include(leader_election.check_leader_hang)

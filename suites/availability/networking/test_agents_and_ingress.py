@@ -1,7 +1,7 @@
 """The network path from clients to pods: the network agents on each node, and the ingress controller."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.availability.networking import ingress_replica_loss, node_network_agents
+from pytest_k8sha.checks.availability.networking import ingress_replica_loss, node_network_agents
+from pytest_k8sha.core.catalogue.declaration import include
 
 test_connections_survive_a_restart_of_the_network_agents = include(
     node_network_agents.check_network_agents

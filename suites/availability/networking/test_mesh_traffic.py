@@ -1,7 +1,7 @@
 """A service mesh routes as configured, and does not need its control plane for each request."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.availability.networking import mesh_traffic
+from pytest_k8sha.checks.availability.networking import mesh_traffic
+from pytest_k8sha.core.catalogue.declaration import include
 from pytest_k8sha.systems.istio import checks as istio
 
 test_istio_routes_work = include(istio.check_routes)

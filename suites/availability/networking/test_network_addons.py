@@ -1,7 +1,7 @@
 """The network add-on: its settings, its replicas, and what happens when one of them is lost."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.availability.networking import network_replica_loss, network_replicas
+from pytest_k8sha.checks.availability.networking import network_replica_loss, network_replicas
+from pytest_k8sha.core.catalogue.declaration import include
 from pytest_k8sha.systems.calico import checks as calico
 from pytest_k8sha.systems.cilium import checks as cilium
 

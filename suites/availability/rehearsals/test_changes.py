@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.availability.rehearsals import rehearsed_changes
+from pytest_k8sha.core.catalogue.declaration import include
+from pytest_k8sha.whatif.checks import rehearsed_changes
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

@@ -7,14 +7,14 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.systems.helm.upgrades import checks as helm
-from pytest_k8sha.systems.helm.upgrades.real_pods import checks as real_pods
+from pytest_k8sha.charts import checks as helm
+from pytest_k8sha.charts.real_pods import checks as real_pods
+from pytest_k8sha.core.catalogue.declaration import include
 
 if TYPE_CHECKING:
+    from pytest_k8sha.charts.history import History
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.plugin.session import Session
-    from pytest_k8sha.systems.helm.upgrades.history import History
 
 
 @pytest.fixture(scope="module")
@@ -25,9 +25,9 @@ def release_histories(_k8sha: Session, cluster: Cluster) -> list[History]:
     if not cases:
         raise SystemAbsent("no chart was specified", remedy="run `k8sha chart CHART`")
 
+    from pytest_k8sha.charts import case
+    from pytest_k8sha.charts.lifecycle import UpgradeTester
     from pytest_k8sha.plugin.fixture_support.release_context import ReleaseContext
-    from pytest_k8sha.systems.helm.upgrades import case
-    from pytest_k8sha.systems.helm.upgrades.lifecycle import UpgradeTester
 
     return UpgradeTester(ReleaseContext(_k8sha, cluster)).run(case.load(Path(cases)))
 

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.availability.rehearsals import upgrade_readiness
+from pytest_k8sha.core.catalogue.declaration import include
+from pytest_k8sha.whatif.checks import upgrade_readiness
 
 if TYPE_CHECKING:
     from pytest_k8sha import Cluster

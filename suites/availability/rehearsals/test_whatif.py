@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from pytest_k8sha.core.catalogue.declaration import include
 from pytest_k8sha.core.model import Impact
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.availability.rehearsals import (
+from pytest_k8sha.whatif.checks import (
     rehearsed_load,
     rehearsed_losses,
     rehearsed_standby,
@@ -51,7 +51,7 @@ def sweep(
 
 @pytest.fixture
 def primaries(_k8sha: Session, cluster: Cluster, whatif: WhatIf) -> rehearsed_standby.Primaries:  # noqa: ARG001 - it opts in
-    from pytest_k8sha.plugin.rehearsals.primaries import primaries_of
+    from pytest_k8sha.whatif.plugin.primaries import primaries_of
 
     return primaries_of(_k8sha, cluster.name)
 

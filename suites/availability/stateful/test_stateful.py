@@ -1,13 +1,13 @@
 """StatefulSets, databases and storage systems: their current health, and the loss of a leader during writes."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.rules.workloads import stateful_sets
-from pytest_k8sha.suites.availability.stateful import (
+from pytest_k8sha.checks.availability.stateful import (
     database_leader_loss,
     database_replicas,
     database_replication,
     storage,
 )
+from pytest_k8sha.checks.availability.workloads import stateful_sets
+from pytest_k8sha.core.catalogue.declaration import include
 from pytest_k8sha.systems.cloudnativepg import checks as cloudnativepg
 from pytest_k8sha.systems.longhorn import checks as longhorn
 from pytest_k8sha.systems.longhorn import recurring_jobs as longhorn_recurring_jobs

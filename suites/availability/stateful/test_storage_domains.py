@@ -1,6 +1,6 @@
 """The copies and monitors of storage systems are spread over nodes and zones."""
 
-from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.core.catalogue.declaration import include
 from pytest_k8sha.systems.longhorn import placement as longhorn_placement
 from pytest_k8sha.systems.rook import checks as rook
 

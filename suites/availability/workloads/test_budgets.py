@@ -1,9 +1,9 @@
 """PodDisruptionBudgets exist, can be satisfied, and allow evictions. Read-only, except for dry-run evictions."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.rules.workloads import conflicts
-from pytest_k8sha.rules.workloads.disruptions import budgets, updates
-from pytest_k8sha.suites.availability.disruptions import eviction
+from pytest_k8sha.checks.availability.disruptions import eviction
+from pytest_k8sha.checks.availability.workloads import conflicts
+from pytest_k8sha.checks.availability.workloads.disruptions import budgets, updates
+from pytest_k8sha.core.catalogue.declaration import include
 
 test_each_workload_has_one_pdb = include(budgets.check_coverage)
 test_each_pdb_allows_an_eviction = include(budgets.check_satisfiable)

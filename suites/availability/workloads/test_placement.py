@@ -1,8 +1,8 @@
 """Replicas: how many, where they are meant to run, and where they run. Read-only."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.rules.workloads import references
-from pytest_k8sha.rules.workloads.pod_placement import replacements, spread
+from pytest_k8sha.checks.availability.workloads import references
+from pytest_k8sha.checks.availability.workloads.pod_placement import replacements, spread
+from pytest_k8sha.core.catalogue.declaration import include
 
 test_more_than_one_replica = include(references.check_two_replicas)
 test_three_replicas = include(references.check_three_replicas)

@@ -1,6 +1,6 @@
 """The rules, monitors and servers of the Prometheus Operator. Read-only."""
 
-from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.core.catalogue.declaration import include
 from pytest_k8sha.systems.prometheus import checks as prometheus
 
 test_rules_can_fire = include(prometheus.check_rules)

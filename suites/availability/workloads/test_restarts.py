@@ -6,14 +6,14 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.availability import new_nodes
-from pytest_k8sha.suites.availability import restarts as checks
+from pytest_k8sha.checks.availability.node_pools import checks as new_nodes
+from pytest_k8sha.checks.availability.restarts import checks
+from pytest_k8sha.core.catalogue.declaration import include
 
 if TYPE_CHECKING:
     from pytest_k8sha import Cluster
-    from pytest_k8sha.rules.workloads.model import Inventory
-    from pytest_k8sha.rules.workloads.restarts.registries import Registries
+    from pytest_k8sha.checks.availability.restarts.registries import Registries
+    from pytest_k8sha.models.workloads.model import Inventory
 
 
 @pytest.fixture

@@ -1,11 +1,14 @@
 """References to workloads resolve: selectors, autoscalers and headless Services. Read-only."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.rules.workloads import conflicts, references
-from pytest_k8sha.rules.workloads.networking import selector_targets
-from pytest_k8sha.rules.workloads.scaling import autoscalers, scale_down
-from pytest_k8sha.rules.workloads.unique_names import check as unique_names
-from pytest_k8sha.suites.availability.networking import declared_connections, ingress_references
+from pytest_k8sha.checks.availability.networking import (
+    declared_connections,
+    ingress_references,
+    selector_targets,
+)
+from pytest_k8sha.checks.availability.workloads import conflicts, references
+from pytest_k8sha.checks.availability.workloads.scaling import autoscalers, scale_down
+from pytest_k8sha.checks.availability.workloads.unique_names import check as unique_names
+from pytest_k8sha.core.catalogue.declaration import include
 
 test_selectors_find_pods = include(selector_targets.check_selectors)
 test_ingresses_lead_to_services = include(ingress_references.check_backends)

@@ -1,11 +1,11 @@
 """Pod Security: every field that leads out of a container is refused, wherever a pod can have it."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.tenancy.admission import (
+from pytest_k8sha.checks.tenancy.admission import (
     podsecurity,
     podsecurity_labels,
     podsecurity_workloads,
 )
+from pytest_k8sha.core.catalogue.declaration import include
 
 test_baseline_fields_are_refused = include(podsecurity.check_containers)
 test_baseline_fields_are_refused_in_init_containers = include(podsecurity.check_init_containers)

@@ -1,7 +1,7 @@
 """Admission policies refuse violations on create and on update, and the refusal names the policy."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.tenancy.admission import admission_policies, exemptions, failure_policy
+from pytest_k8sha.checks.tenancy.admission import admission_policies, exemptions, failure_policy
+from pytest_k8sha.core.catalogue.declaration import include
 
 test_labels_are_required = include(admission_policies.check_labels)
 test_only_allowed_registries_are_admitted = include(admission_policies.check_registries)

@@ -1,7 +1,7 @@
 """Quotas and limits: what a tenant may use in total, and in each object."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.tenancy.fair_share import limits, quota, quota_priorities, quota_usage
+from pytest_k8sha.checks.tenancy.fair_share import limits, quota, quota_priorities, quota_usage
+from pytest_k8sha.core.catalogue.declaration import include
 
 test_cpu_and_memory_quotas_are_enforced = include(quota.judge_compute)
 test_object_count_quotas_are_enforced = include(quota.judge_objects)

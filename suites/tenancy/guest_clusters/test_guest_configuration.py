@@ -1,6 +1,6 @@
 """Guest clusters are set up to stay apart from their host and from each other."""
 
-from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.core.catalogue.declaration import include
 from pytest_k8sha.systems.cluster_api import checks as cluster_api
 from pytest_k8sha.systems.kamaji import checks as kamaji
 from pytest_k8sha.systems.kcp import checks as kcp

@@ -1,7 +1,7 @@
 """The administrator of a guest cluster reaches neither the host nor another guest."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.tenancy.guest_clusters import guest_api, guest_network, guest_pods
+from pytest_k8sha.checks.tenancy.guest_clusters import guest_api, guest_network, guest_pods
+from pytest_k8sha.core.catalogue.declaration import include
 
 test_guest_credentials_work_nowhere_else = include(guest_api.judge_credentials)
 test_cluster_objects_stay_in_their_guest = include(guest_api.judge_cluster_objects)

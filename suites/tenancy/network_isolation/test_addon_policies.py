@@ -1,6 +1,6 @@
 """The policies of network add-ons are valid, and select pods. Read-only."""
 
-from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.core.catalogue.declaration import include
 from pytest_k8sha.systems.calico import checks as calico
 from pytest_k8sha.systems.cilium import checks as cilium
 

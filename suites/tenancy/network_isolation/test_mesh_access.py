@@ -1,7 +1,7 @@
 """A service mesh enforces its policies on real requests."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.tenancy.network_isolation import mesh_access
+from pytest_k8sha.checks.tenancy.network_isolation import mesh_access
+from pytest_k8sha.core.catalogue.declaration import include
 from pytest_k8sha.systems.istio import checks as istio
 
 test_istio_policies_are_effective = include(istio.check_access)

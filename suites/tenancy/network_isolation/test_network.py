@@ -7,24 +7,24 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.tenancy.network_isolation import (
+from pytest_k8sha.checks.tenancy.network_isolation import (
     network,
     network_policies,
     pod_startup_window,
     written_connections,
 )
+from pytest_k8sha.core.catalogue.declaration import include
 
 if TYPE_CHECKING:
     from pytest_k8sha import Cluster, Tenant
-    from pytest_k8sha.suites.tenancy.network_isolation.survey import Survey
+    from pytest_k8sha.checks.tenancy.network_isolation.survey import Survey
 
 
 @pytest.fixture(scope="module")
 def survey(cluster: Cluster, tenants: list[Tenant]) -> Iterator[Survey]:
     """Starts probe pods for every tenant on every node and records what they reach, once for this file."""
-    from pytest_k8sha.suites.tenancy.network_isolation.survey import clear
-    from pytest_k8sha.suites.tenancy.network_isolation.survey import survey as run_survey
+    from pytest_k8sha.checks.tenancy.network_isolation.survey import clear
+    from pytest_k8sha.checks.tenancy.network_isolation.survey import survey as run_survey
 
     result = run_survey(cluster, tenants)
     yield result

@@ -1,8 +1,8 @@
 """What tenants see of each other, and how they are created and deleted."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.tenancy.provisioning import creation, lifecycle
-from pytest_k8sha.suites.tenancy.rbac import visibility
+from pytest_k8sha.checks.tenancy.provisioning import creation, lifecycle
+from pytest_k8sha.checks.tenancy.rbac import visibility
+from pytest_k8sha.core.catalogue.declaration import include
 
 test_tenants_see_no_objects_of_others = include(visibility.judge_visibility)
 test_shared_objects_name_no_other_tenant = include(visibility.judge_shared)

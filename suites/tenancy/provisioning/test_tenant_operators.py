@@ -1,8 +1,8 @@
 """Operators that group namespaces into tenants, and the admission controller Polaris."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.tenancy.fair_share import shared_quota
-from pytest_k8sha.suites.tenancy.provisioning import inherited_policies
+from pytest_k8sha.checks.tenancy.fair_share import shared_quota
+from pytest_k8sha.checks.tenancy.provisioning import inherited_policies
+from pytest_k8sha.core.catalogue.declaration import include
 from pytest_k8sha.systems.capsule import checks as capsule
 from pytest_k8sha.systems.hnc import checks as hnc
 from pytest_k8sha.systems.polaris import checks as polaris

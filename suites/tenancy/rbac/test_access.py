@@ -1,13 +1,13 @@
 """The access matrix of RBAC, and requests that show whether the cluster decides as its own reviews say."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.tenancy.rbac import (
+from pytest_k8sha.checks.tenancy.rbac import (
     access_matrix,
     bound_subjects,
     pod_access,
     public_bindings,
     secrets,
 )
+from pytest_k8sha.core.catalogue.declaration import include
 
 test_no_rights_in_neighbouring_namespaces = include(access_matrix.judge_neighbours)
 test_no_rights_at_cluster_scope = include(access_matrix.judge_cluster_scope)

@@ -1,7 +1,7 @@
 """No user of a tenant can raise their own rights."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.tenancy.rbac import escalation
+from pytest_k8sha.checks.tenancy.rbac import escalation
+from pytest_k8sha.core.catalogue.declaration import include
 
 test_tenants_cannot_write_a_more_privileged_role = include(escalation.judge_roles)
 test_tenants_cannot_bind_a_more_privileged_role = include(escalation.judge_bindings)

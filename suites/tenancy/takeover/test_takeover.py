@@ -1,7 +1,7 @@
 """No user of a tenant can take over a namespace, or the traffic of another tenant's service."""
 
-from pytest_k8sha.rules.catalogue import include
-from pytest_k8sha.suites.tenancy.takeover import hijacking, ingresses, services
+from pytest_k8sha.checks.tenancy.takeover import hijacking, ingresses, services
+from pytest_k8sha.core.catalogue.declaration import include
 
 test_tenants_cannot_change_namespace_labels = include(hijacking.judge_metadata)
 test_tenants_cannot_create_or_delete_namespaces = include(hijacking.judge_lifecycle)

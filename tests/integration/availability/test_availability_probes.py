@@ -10,6 +10,9 @@ from types import SimpleNamespace
 import pytest
 
 from pytest_k8sha import apiread, apiwrite, availability
+from pytest_k8sha.checks.availability.control_plane import leader_election
+from pytest_k8sha.checks.availability.disruptions import eviction, pod_rescheduling
+from pytest_k8sha.checks.availability.workloads.pod_placement import spread
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import kubeconfig, manifests
 from pytest_k8sha.core import clock
@@ -24,19 +27,12 @@ from pytest_k8sha.core.kubernetes.taints import seconds_until_eviction
 from pytest_k8sha.core.model import Impact, Run, Verdict
 from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.chaos.lock import ClusterLock, Locked
-from pytest_k8sha.faults.probes.cluster_health import (
-    canary,
-    control_plane,
-    failure_domains,
-)
-from pytest_k8sha.faults.probes.sample import RequestOutcome
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads import inventory
-from pytest_k8sha.rules.workloads.pod_placement import spread
-from pytest_k8sha.suites.availability.control_plane import leader_election
-from pytest_k8sha.suites.availability.disruptions import eviction, pod_rescheduling
+from pytest_k8sha.experiments.faults.lock import ClusterLock, Locked
+from pytest_k8sha.experiments.probes.cluster_health import canary, control_plane, failure_domains
+from pytest_k8sha.experiments.probes.sample import RequestOutcome
+from pytest_k8sha.models.workloads import inventory
 from tests.integration.helpers import local_clusters
 
 SHOP_MANIFESTS = bundled("fixtures", "workloads", "good.yaml")

@@ -7,29 +7,24 @@ from types import SimpleNamespace
 
 import pytest
 
+from pytest_k8sha.checks.availability.broken_workloads import BrokenWorkloads, failure_of
+from pytest_k8sha.checks.availability.disruptions import draining, pod_loss, replica_loss, rollouts
+from pytest_k8sha.checks.availability.disruptions.power_loss import CHOOSERS, PowerLosses
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.model import Run, Verdict
 from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.safety import journal
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.chaos.engines.nodes import NodesEngine
-from pytest_k8sha.faults.probes import traffic_thresholds
-from pytest_k8sha.faults.probes.cluster_health import canary
-from pytest_k8sha.faults.probes.cluster_health.state_recorder import StateRecorder
-from pytest_k8sha.faults.probes.target import Target
-from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads.inventory import read
-from pytest_k8sha.rules.workloads.model import Workload
-from pytest_k8sha.suites.availability.broken_workloads import BrokenWorkloads, failure_of
-from pytest_k8sha.suites.availability.disruptions import (
-    draining,
-    pod_loss,
-    replica_loss,
-    rollouts,
-)
-from pytest_k8sha.suites.availability.disruptions.power_loss import CHOOSERS, PowerLosses
+from pytest_k8sha.experiments.faults.engines.nodes import NodesEngine
+from pytest_k8sha.experiments.probes import traffic_thresholds
+from pytest_k8sha.experiments.probes.cluster_health import canary
+from pytest_k8sha.experiments.probes.cluster_health.state_recorder import StateRecorder
+from pytest_k8sha.experiments.probes.target import Target
+from pytest_k8sha.experiments.probes.traffic_thresholds import TrialThreshold
+from pytest_k8sha.models.workloads.inventory import read
+from pytest_k8sha.models.workloads.model import Workload
 from tests import detection
 from tests.beside import served
 from tests.integration.helpers import quotas
@@ -390,7 +385,7 @@ def pull_failure(cluster):
         )
 
         # The Deployment never becomes ready, so do not wait for it.
-        patch.setattr("pytest_k8sha.rules.workloads.inventory.SETTLE", 0.0)
+        patch.setattr("pytest_k8sha.models.workloads.inventory.SETTLE", 0.0)
         yield SimpleNamespace(namespaces=namespaces, inventory=inventory)
 
 

@@ -10,15 +10,15 @@ from typing import TYPE_CHECKING
 import pytest
 import yaml
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.availability.control_plane.virtual_address import BalancerHosts
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core.model import Run
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.multicluster.api_balancers import BalancerPlan
-from pytest_k8sha.reports import load
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.suites.availability.control_plane.virtual_address import BalancerHosts
+from pytest_k8sha.experiments.federation.api_balancers import BalancerPlan
+from pytest_k8sha.results import load
 from pytest_k8sha.systems import keepalived
 from tests import detection
 from tests.integration.helpers import balancer_rig
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-    from pytest_k8sha.reports.model import Result
+    from pytest_k8sha.results.model import Result
     from tests.conftest import KeptCluster
     from tests.integration.helpers.balancer_rig import Hosts
 

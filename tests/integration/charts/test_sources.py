@@ -10,12 +10,12 @@ from pathlib import Path
 import pytest
 import yaml
 
+from pytest_k8sha.charts.planning import cases
 from pytest_k8sha.core.errors import FileProblems, K8shaError, ProgramFailed
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.systems.helm.charts import render
 from pytest_k8sha.systems.helm.releases import values
 from pytest_k8sha.systems.helm.releases.sources import resolve
-from pytest_k8sha.systems.helm.upgrades.planning import cases
 from tests.chart_sources import commit, contents, dependency, git, pack, write, write_chart
 from tests.integration.helpers.chart_servers import PASSWORD, USER, chart_repository, oci_registry
 from tests.integration.helpers.commands import Home

@@ -9,11 +9,11 @@ from datetime import timedelta
 
 import pytest
 
+from pytest_k8sha.charts.notes import SIMULATED
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.systems.helm.upgrades.notes import SIMULATED
 from tests import detection
 from tests.integration.helpers import release_charts as charts
 from tests.integration.helpers.commands import Home, everything, kill

@@ -18,10 +18,10 @@ from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core.clock import Deadline, epoch
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, UsageError, WaitTimeout
 from pytest_k8sha.core.model import LABEL_RUN, Run, nonce
+from pytest_k8sha.core.verdicts.denial import attribute
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.failover.tcp_forwarder import TcpForwarder
-from pytest_k8sha.rules.denial import attribute
-from pytest_k8sha.rules.tenancy.credentials import whoami
+from pytest_k8sha.experiments.failover.tcp_forwarder import TcpForwarder
+from pytest_k8sha.models.tenants.credentials import whoami
 
 MORE_THAN_ONE_PAGE = 520
 

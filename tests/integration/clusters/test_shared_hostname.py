@@ -8,17 +8,17 @@ from collections.abc import Iterator
 import pytest
 import yaml
 
-from pytest_k8sha import reports
+from pytest_k8sha import results as reports
+from pytest_k8sha.checks.availability.control_plane import api_servers, leader_election
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.chaos.engines.control_plane import MembersEngine
-from pytest_k8sha.faults.chaos.spec import experiment_spec
-from pytest_k8sha.faults.probes.cluster_health import control_plane
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability.control_plane import api_servers, leader_election
+from pytest_k8sha.experiments.faults.engines.control_plane import MembersEngine
+from pytest_k8sha.experiments.faults.spec import experiment_spec
+from pytest_k8sha.experiments.probes.cluster_health import control_plane
 from tests import no_unshare
 from tests.integration.helpers.commands import COMMAND, COMMAND_TIMEOUT, Home
 

@@ -9,10 +9,10 @@ import pytest
 
 from pytest_k8sha.clusters.capabilities import ANNOTATION_COPY_OF
 from pytest_k8sha.clusters.providers.local.nodes import connect
-from pytest_k8sha.reports import exceptions, load
-from pytest_k8sha.reports.findings import Offender, offenders
-from pytest_k8sha.reports.model import ReportModel
-from pytest_k8sha.reports.nightly.baseline import Baseline, ClusterBaseline
+from pytest_k8sha.nightly.baseline import Baseline, ClusterBaseline
+from pytest_k8sha.results import exceptions, load
+from pytest_k8sha.results.findings import Offender, offenders
+from pytest_k8sha.results.model import ReportModel
 from tests import third_party
 from tests.conftest import kept
 from tests.old_releases import Release, checkout

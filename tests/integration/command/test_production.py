@@ -11,7 +11,7 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from pytest_k8sha import reports
+from pytest_k8sha import results as reports
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.spec import TenantSpec
@@ -19,10 +19,10 @@ from pytest_k8sha.core.model import LABEL_OWNER, LABEL_RUN, Run
 from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.reports.findings import offenders
-from pytest_k8sha.reports.not_checked import missing_rights
-from pytest_k8sha.reports.threshold import is_open
-from pytest_k8sha.rules.tenancy.models.registry import Models
+from pytest_k8sha.models.tenants.tenancy_models.registry import Models
+from pytest_k8sha.results.findings import offenders
+from pytest_k8sha.results.not_checked import missing_rights
+from pytest_k8sha.results.threshold import is_open
 from tests.integration.helpers import s3
 from tests.integration.helpers.audit_log import is_dry
 from tests.integration.helpers.local_clusters import make, provider_in

@@ -14,10 +14,10 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha.core.runtime import processes
-from pytest_k8sha.reports import load
-from pytest_k8sha.reports.answers.model import RunAnswers, RunQuestion, ShortAnswer
-from pytest_k8sha.reports.answers.questions import run_answers
-from pytest_k8sha.reports.problems import Consequence, Problem, problems, todo_list
+from pytest_k8sha.results import load
+from pytest_k8sha.results.answers.model import RunAnswers, RunQuestion, ShortAnswer
+from pytest_k8sha.results.answers.questions import run_answers
+from pytest_k8sha.results.problems import Consequence, Problem, problems, todo_list
 from tests import third_party
 from tests.integration.helpers.commands import COMMAND, Home
 

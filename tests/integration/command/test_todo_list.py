@@ -11,13 +11,13 @@ import pytest
 import yaml
 from kubernetes import config, dynamic
 
-from pytest_k8sha import reports
+from pytest_k8sha import results as reports
 from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.reports.findings import offenders
-from pytest_k8sha.reports.problems import problems, todo_list
-from pytest_k8sha.reports.terminal import ENTRIES
+from pytest_k8sha.results.findings import offenders
+from pytest_k8sha.results.problems import problems, todo_list
+from pytest_k8sha.results.terminal import ENTRIES
 from tests import rewording
 from tests.integration.helpers.commands import Home
 from tests.integration.helpers.local_clusters import Made, make, provider_in

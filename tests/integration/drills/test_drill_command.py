@@ -19,7 +19,7 @@ import pytest
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.runtime import descriptors, processes
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.continuity import drill_record
+from pytest_k8sha.drills.continuity import drill_record
 from tests.child import LIGHT
 from tests.drill_files import drill_file
 from tests.integration.helpers.commands import COMMAND, Home

@@ -18,9 +18,9 @@ import pytest
 from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.continuity import drill_record
-from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
-from pytest_k8sha.disaster_recovery.failover import plan
+from pytest_k8sha.drills.continuity import drill_record
+from pytest_k8sha.drills.continuity.drill_record import DrillResult
+from pytest_k8sha.experiments.failover import plan
 from pytest_k8sha.systems.etcd import snapshot
 from pytest_k8sha.systems.haproxy.example.environment import ExampleEnvironment
 from tests.drill_files import drill_file

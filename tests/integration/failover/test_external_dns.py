@@ -8,11 +8,11 @@ import itertools
 import boto3
 import pytest
 
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.runtime import processes
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.extension import Scope
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.systems.external_dns import SYSTEM, checks, records
 from pytest_k8sha.systems.external_dns.lint_rules import object_mistakes
 from tests import detection

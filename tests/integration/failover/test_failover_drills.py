@@ -13,6 +13,8 @@ from typing import Any
 import pytest
 import yaml
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.undo_handlers import WAYS
 from pytest_k8sha.clusters.cleanup.recover import recover
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.identity import DuplicateCluster
@@ -20,6 +22,7 @@ from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.provisioner import ClusterProvisioner
 from pytest_k8sha.clusters.run import RunFolder
 from pytest_k8sha.clusters.spec import from_options
+from pytest_k8sha.core.catalogue.declaration import Catalogue
 from pytest_k8sha.core.errors import ImpactRefused, ProgramUnavailable
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.network import http_request
@@ -28,14 +31,11 @@ from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.backup import reliability
-from pytest_k8sha.disaster_recovery.failover.mechanisms.base import MechanismFailed, SwitchRefused
-from pytest_k8sha.disaster_recovery.failover.mechanisms.factory import ObjectPatch
-from pytest_k8sha.disaster_recovery.failover.plan import Patched
-from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.catalogue import Catalogue
-from pytest_k8sha.suites.undo_handlers import WAYS
+from pytest_k8sha.experiments.backups import reliability
+from pytest_k8sha.experiments.failover.mechanisms.base import MechanismFailed, SwitchRefused
+from pytest_k8sha.experiments.failover.mechanisms.factory import ObjectPatch
+from pytest_k8sha.experiments.failover.plan import Patched
+from pytest_k8sha.experiments.failover.scenarios.environment import DrillEnvironment
 from pytest_k8sha.systems.haproxy import proxy as haproxy
 from pytest_k8sha.systems.haproxy.example.environment import ExampleEnvironment
 from pytest_k8sha.systems.haproxy.example.service import BOOK

@@ -23,14 +23,10 @@ from pytest_k8sha.core.errors import ProgramUnavailable
 from pytest_k8sha.core.network import http_request
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.failover import plan as plans
-from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
-from pytest_k8sha.disaster_recovery.failover.mechanisms.base import (
-    MechanismFailed,
-    Status,
-    SwitchRefused,
-)
-from pytest_k8sha.disaster_recovery.failover.mechanisms.factory import mechanism
+from pytest_k8sha.experiments.failover import plan as plans
+from pytest_k8sha.experiments.failover.http_server import Request, Response, Server
+from pytest_k8sha.experiments.failover.mechanisms.base import MechanismFailed, Status, SwitchRefused
+from pytest_k8sha.experiments.failover.mechanisms.factory import mechanism
 from pytest_k8sha.systems.haproxy import proxy as haproxy
 
 try:

@@ -16,16 +16,16 @@ from urllib.parse import urlsplit
 import pytest
 import yaml
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.failover.replicas.survey import ReplicaSurvey
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.core.catalogue.declaration import Catalogue
 from pytest_k8sha.core.model import Run
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.safety import hash_chain
-from pytest_k8sha.disaster_recovery.multicluster.replicas.survey import ReplicaSurvey
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.catalogue import Catalogue
 from tests import detection
 from tests.integration.helpers import local_clusters, name_server
 from tests.integration.helpers.statuses import schemaless_crd

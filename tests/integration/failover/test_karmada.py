@@ -13,14 +13,14 @@ from typing import Any
 import pytest
 import yaml
 
+from pytest_k8sha.checks.failover import propagation as propagation_checks
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.runtime import processes
-from pytest_k8sha.disaster_recovery.multicluster import propagation
-from pytest_k8sha.disaster_recovery.multicluster.engines import take
-from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
-from pytest_k8sha.suites.failover import propagation as propagation_checks
+from pytest_k8sha.experiments.federation import propagation
+from pytest_k8sha.experiments.federation.engines import take
+from pytest_k8sha.experiments.federation.plan import Plan
 from pytest_k8sha.systems.karmada import checks as state
 from pytest_k8sha.systems.karmada.failover import REMEDY
 from pytest_k8sha.systems.karmada.federation_engines import Karmada as KarmadaEngine

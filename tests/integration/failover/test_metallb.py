@@ -7,12 +7,12 @@ from contextlib import ExitStack, contextmanager
 
 import pytest
 
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.runtime import processes
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually, wait_at_most
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.systems.metallb import SYSTEM
 from pytest_k8sha.systems.metallb.checks import check_pools
 from tests import detection

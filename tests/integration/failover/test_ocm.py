@@ -13,19 +13,19 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.failover import federation_trials
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.conditions import condition
 from pytest_k8sha.core.kubernetes.objects import Object, name_of, value_at
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.multicluster.engines import take
-from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
-from pytest_k8sha.disaster_recovery.multicluster.hub import Placement
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.lint.linter import lint
-from pytest_k8sha.rules.lint.sources import files
-from pytest_k8sha.suites.failover import federation_trials
+from pytest_k8sha.experiments.federation.engines import take
+from pytest_k8sha.experiments.federation.hub import Placement
+from pytest_k8sha.experiments.federation.plan import Plan
+from pytest_k8sha.lint.linter import lint
+from pytest_k8sha.lint.sources import files
 from pytest_k8sha.systems.ocm import SYSTEM
 from pytest_k8sha.systems.ocm.checks import check_settings, check_status
 from pytest_k8sha.systems.ocm.federation_engines import OpenClusterManagement

@@ -17,8 +17,8 @@ from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Run, nonce
-from pytest_k8sha.systems.chaos_mesh import effects
-from pytest_k8sha.systems.chaos_mesh.embedded_experiments import EmbeddedExperiment
+from pytest_k8sha.experiments.faults.chaos_mesh import effects
+from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import EmbeddedExperiment
 from tests.beside import served
 from tests.conftest import KeptCluster
 

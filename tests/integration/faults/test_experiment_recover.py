@@ -10,6 +10,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from pytest_k8sha.checks.availability.disruptions.node_loss import OUT_OF_SERVICE
+from pytest_k8sha.checks.availability.disruptions.rollouts import STAMP
+from pytest_k8sha.checks.undo_handlers import WAYS
 from pytest_k8sha.clusters.cleanup import recover
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.control import Control
@@ -18,12 +21,9 @@ from pytest_k8sha.core.model import Run
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.chaos import lock
-from pytest_k8sha.faults.chaos.engines.control_plane import steady
-from pytest_k8sha.faults.probes.cluster_health import canary
-from pytest_k8sha.suites.availability.disruptions.node_loss import OUT_OF_SERVICE
-from pytest_k8sha.suites.availability.disruptions.rollouts import STAMP
-from pytest_k8sha.suites.undo_handlers import WAYS
+from pytest_k8sha.experiments.faults import lock
+from pytest_k8sha.experiments.faults.engines.control_plane import steady
+from pytest_k8sha.experiments.probes.cluster_health import canary
 
 if TYPE_CHECKING:
     from tests.integration.helpers.local_clusters import Made
@@ -33,9 +33,9 @@ MOMENTS = int(os.environ.get("K8SHA_EXPERIMENT_MOMENTS", "0"))
 
 HEAD = """
 import sys
-from pytest_k8sha.faults.chaos.engines.registry import engine_for
-from pytest_k8sha.faults.chaos.experiment import Experiment
-from pytest_k8sha.faults.chaos.spec import experiment_spec
+from pytest_k8sha.experiments.faults.engines.registry import engine_for
+from pytest_k8sha.experiments.faults.experiment import Experiment
+from pytest_k8sha.experiments.faults.spec import experiment_spec
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.run import RunFolder
 from pytest_k8sha.clusters.providers.base import ClusterState
@@ -71,14 +71,14 @@ WORKLOADS = f"""{HEAD}
 import signal
 from dataclasses import asdict
 from types import SimpleNamespace
-from pytest_k8sha.faults.chaos.engines.nodes import NodesEngine
-from pytest_k8sha.suites.availability.stateful import data_persistence
-from pytest_k8sha.suites.availability.disruptions import node_loss
-from pytest_k8sha.faults.probes.cluster_health.state_recorder import StateRecorder
-from pytest_k8sha.suites.availability.disruptions.rolling_update import RolloutManager
+from pytest_k8sha.experiments.faults.engines.nodes import NodesEngine
+from pytest_k8sha.checks.availability.stateful import data_persistence
+from pytest_k8sha.checks.availability.disruptions import node_loss
+from pytest_k8sha.experiments.probes.cluster_health.state_recorder import StateRecorder
+from pytest_k8sha.checks.availability.disruptions.rolling_update import RolloutManager
 from pytest_k8sha.clusters.cleanup.undo_names import MARK
 from pytest_k8sha.clusters.cleanup import undo
-from pytest_k8sha.rules.workloads.model import Workload
+from pytest_k8sha.models.workloads.model import Workload
 
 node, space = sys.argv[1:]
 web = Workload(cluster.resource("apps/v1", "Deployment").get("web", space))

@@ -10,6 +10,11 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from pytest_k8sha import availability
+from pytest_k8sha.checks.availability.control_plane import (
+    control_plane_loss,
+    control_plane_thresholds,
+    leader_election,
+)
 from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube.etcd import Etcd
@@ -24,21 +29,22 @@ from pytest_k8sha.core.errors import (
 )
 from pytest_k8sha.core.model import Impact, Run, Verdict
 from pytest_k8sha.core.safety import journal
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.chaos import lock
-from pytest_k8sha.faults.chaos.engine import Candidates, ChaosEngine, Observation, Plan, Target
-from pytest_k8sha.faults.chaos.engines.control_plane import DONE, MembersEngine, etcd_leader
-from pytest_k8sha.faults.chaos.engines.registry import engine_for
-from pytest_k8sha.faults.chaos.experiment import Aborted, Experiment, NotRecovered
-from pytest_k8sha.faults.chaos.preflight import Refused
-from pytest_k8sha.faults.chaos.spec import ExperimentSpec, experiment_spec
-from pytest_k8sha.faults.probes.cluster_health.control_plane import LEADERS
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability.control_plane import (
-    control_plane_loss,
-    control_plane_thresholds,
-    leader_election,
+from pytest_k8sha.experiments.faults import lock
+from pytest_k8sha.experiments.faults.engine import (
+    Candidates,
+    ChaosEngine,
+    Observation,
+    Plan,
+    Target,
 )
+from pytest_k8sha.experiments.faults.engines.control_plane import DONE, MembersEngine, etcd_leader
+from pytest_k8sha.experiments.faults.engines.registry import engine_for
+from pytest_k8sha.experiments.faults.experiment import Aborted, Experiment, NotRecovered
+from pytest_k8sha.experiments.faults.preflight import Refused
+from pytest_k8sha.experiments.faults.spec import ExperimentSpec, experiment_spec
+from pytest_k8sha.experiments.probes.cluster_health.control_plane import LEADERS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
@@ -339,7 +345,7 @@ def test_not_steady_before_is_inconclusive_and_nothing_is_made(
     cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Where all is not well beforehand nothing is injected: it would be blamed for what was there before."""
-    monkeypatch.setattr("pytest_k8sha.faults.chaos.experiment.SETTLE", 0.3)
+    monkeypatch.setattr("pytest_k8sha.experiments.faults.experiment.SETTLE", 0.3)
     engine = Nothing(effective=True)
     wanted = experiment_spec("ill", "stop", members={"component": "etcd"})
     ill = lambda: Observation(holds=False, seen="the shop is closed")  # noqa: E731

@@ -7,15 +7,15 @@ import pytest
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.model import Impact, nonce
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.chaos.effects.meters import TargetsMeter
-from pytest_k8sha.faults.chaos.engine import Observation, Plan
-from pytest_k8sha.faults.chaos.experiment import Experiment
-from pytest_k8sha.faults.chaos.manifests import spec_from_manifest
-from pytest_k8sha.faults.chaos.preflight import Refused
-from pytest_k8sha.faults.probes.cluster_health import canary
-from pytest_k8sha.systems.chaos_mesh import build
-from pytest_k8sha.systems.chaos_mesh.build import Selected
-from pytest_k8sha.systems.chaos_mesh.engine import ABORTED, ChaosMesh
+from pytest_k8sha.experiments.faults.chaos_mesh import build
+from pytest_k8sha.experiments.faults.chaos_mesh.build import Selected
+from pytest_k8sha.experiments.faults.chaos_mesh.engine import ABORTED, ChaosMesh
+from pytest_k8sha.experiments.faults.effects.meters import TargetsMeter
+from pytest_k8sha.experiments.faults.engine import Observation, Plan
+from pytest_k8sha.experiments.faults.experiment import Experiment
+from pytest_k8sha.experiments.faults.manifests import spec_from_manifest
+from pytest_k8sha.experiments.faults.preflight import Refused
+from pytest_k8sha.experiments.probes.cluster_health import canary
 from tests.integration.helpers import mesh_kinds, quotas
 from tests.integration.helpers.mesh_kinds import API_VERSION
 

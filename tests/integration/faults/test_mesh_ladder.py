@@ -14,17 +14,17 @@ from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.errors import ApiError, Inconclusive
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.probes.cluster_health import canary
-from pytest_k8sha.rules.tenancy.tenant import Persona
-from pytest_k8sha.systems.chaos_mesh import controller_lease, install
-from pytest_k8sha.systems.chaos_mesh.forced_recovery import (
+from pytest_k8sha.experiments.faults.chaos_mesh import controller_lease, install
+from pytest_k8sha.experiments.faults.chaos_mesh.forced_recovery import (
     FAILED_INJECTION_TIMEOUTS,
     STEP_TIMEOUTS,
     ForcedRecovery,
     started,
     take_back,
 )
-from pytest_k8sha.systems.chaos_mesh.recovery_steps import NotUndone, RecoverySteps
+from pytest_k8sha.experiments.faults.chaos_mesh.recovery_steps import NotUndone, RecoverySteps
+from pytest_k8sha.experiments.probes.cluster_health import canary
+from pytest_k8sha.models.tenants.tenant import Persona
 from tests.integration.helpers import mesh_kinds
 from tests.integration.helpers.mesh_kinds import API_VERSION, controller, workload
 

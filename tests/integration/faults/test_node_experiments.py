@@ -15,14 +15,14 @@ from pytest_k8sha.core.model import Run
 from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.safety import journal
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.chaos.engine import Observation
-from pytest_k8sha.faults.chaos.engines.nodes import NodesEngine
-from pytest_k8sha.faults.chaos.engines.registry import engine_for
-from pytest_k8sha.faults.chaos.experiment import Aborted, Blocked, Experiment, NotRecovered
-from pytest_k8sha.faults.chaos.preflight import Refused
-from pytest_k8sha.faults.chaos.spec import ExperimentSpec, experiment_spec
-from pytest_k8sha.faults.probes.cluster_health import canary
-from pytest_k8sha.rules.workloads.inventory import read
+from pytest_k8sha.experiments.faults.engine import Observation
+from pytest_k8sha.experiments.faults.engines.nodes import NodesEngine
+from pytest_k8sha.experiments.faults.engines.registry import engine_for
+from pytest_k8sha.experiments.faults.experiment import Aborted, Blocked, Experiment, NotRecovered
+from pytest_k8sha.experiments.faults.preflight import Refused
+from pytest_k8sha.experiments.faults.spec import ExperimentSpec, experiment_spec
+from pytest_k8sha.experiments.probes.cluster_health import canary
+from pytest_k8sha.models.workloads.inventory import read
 from tests.integration.helpers import quotas
 from tests.integration.helpers.local_clusters import make, provider_in
 

@@ -21,9 +21,9 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety import journal as journals
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.probes.availability import availability
-from pytest_k8sha.faults.probes.sample import ProbeResponse, RequestOutcome
-from pytest_k8sha.faults.probes.target import Target
+from pytest_k8sha.experiments.probes.availability import availability
+from pytest_k8sha.experiments.probes.sample import ProbeResponse, RequestOutcome
+from pytest_k8sha.experiments.probes.target import Target
 from tests.integration.helpers.name_server import answer
 
 if TYPE_CHECKING:

@@ -11,16 +11,16 @@ from typing import Any
 import pytest
 import yaml
 
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.core.kubernetes.conditions import condition
 from pytest_k8sha.core.kubernetes.objects import Object, name_of, value_at
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.multicluster.engines import known, take
-from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.lint.linter import lint
-from pytest_k8sha.rules.lint.sources import files
+from pytest_k8sha.experiments.federation.engines import known, take
+from pytest_k8sha.experiments.federation.plan import Plan
+from pytest_k8sha.lint.linter import lint
+from pytest_k8sha.lint.sources import files
 from pytest_k8sha.systems import argo_cd, flux
 from pytest_k8sha.systems.argo_cd import checks as argo_cd_checks
 from pytest_k8sha.systems.flux import checks as flux_checks

@@ -17,7 +17,7 @@ from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.network import http_request
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.failover.http_server import Response, Server
+from pytest_k8sha.experiments.failover.http_server import Response, Server
 from pytest_k8sha.systems.alertmanager.client import Monitor
 from tests.beside import served
 

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from pytest_k8sha.core.errors import ProgramUnavailable
-from pytest_k8sha.reports.formats import pdf
+from pytest_k8sha.results.formats import pdf
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response
+from pytest_k8sha.experiments.failover.http_server import Request, Response
 from pytest_k8sha.systems.haproxy.example.service import ConfigMapRecords, Service, serve
 from pytest_k8sha.systems.haproxy.example.settings import Settings
 

@@ -30,11 +30,11 @@ from pytest_k8sha.core.kubernetes.objects import Object, name_of
 from pytest_k8sha.core.model import Run
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.multicluster.engines import take
-from pytest_k8sha.reports import load
-from pytest_k8sha.reports.model import Result
-from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.experiments.federation.engines import take
+from pytest_k8sha.results import load
+from pytest_k8sha.results.model import Result
 from tests.integration.helpers.commands import Home
 from tests.third_party import data, program
 

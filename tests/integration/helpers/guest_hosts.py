@@ -11,20 +11,20 @@ from typing import Any
 
 import yaml
 
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.lint.linter import lint
+from pytest_k8sha.lint.sources import files
+from pytest_k8sha.models.tenants.guests.model import Guest
+from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 from pytest_k8sha.plugin.fixture_support import inline_checks
-from pytest_k8sha.reports import load
-from pytest_k8sha.reports.model import Result
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.lint.linter import lint
-from pytest_k8sha.rules.lint.sources import files
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.rules.tenancy.guests.model import Guest
-from pytest_k8sha.rules.tenancy.models.registry import Models
+from pytest_k8sha.results import load
+from pytest_k8sha.results.model import Result
 from tests.integration.helpers.commands import Home
 
 

@@ -24,8 +24,8 @@ from pytest_k8sha.core.kubernetes.objects import Object, name_of
 from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.reports import load
-from pytest_k8sha.reports.problems import Problem, TodoItem, object_problems, todo_list
+from pytest_k8sha.results import load
+from pytest_k8sha.results.problems import Problem, TodoItem, object_problems, todo_list
 from pytest_k8sha.systems.prometheus.client import Client
 from tests.beside import served
 from tests.conftest import kept

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.suites.failover import federation_trials
-from pytest_k8sha.suites.failover.federation_trials import lose_member
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.failover import federation_trials
+from pytest_k8sha.checks.failover.federation_trials import lose_member
 from pytest_k8sha.systems import karmada as system
 
 MUTANTS = {

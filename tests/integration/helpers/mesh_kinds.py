@@ -12,10 +12,10 @@ from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.model import Run, nonce
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.probes.cluster_health import canary
-from pytest_k8sha.systems.chaos_mesh import embedded_experiments, install
-from pytest_k8sha.systems.chaos_mesh.embedded_experiments import GROUP
-from pytest_k8sha.systems.chaos_mesh.leftovers import CHILDREN
+from pytest_k8sha.experiments.faults.chaos_mesh import embedded_experiments, install
+from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import GROUP
+from pytest_k8sha.experiments.faults.chaos_mesh.leftovers import CHILDREN
+from pytest_k8sha.experiments.probes.cluster_health import canary
 from tests.conftest import KeptCluster
 
 API_VERSION = "chaos-mesh.org/v1alpha1"

@@ -17,7 +17,7 @@ from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.network import http_request
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response
+from pytest_k8sha.experiments.failover.http_server import Request, Response
 from pytest_k8sha.systems.prometheus.client import Client
 from tests.integration.helpers import alerting
 

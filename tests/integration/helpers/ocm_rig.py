@@ -14,7 +14,7 @@ from pytest_k8sha.core.kubernetes.conditions import condition
 from pytest_k8sha.core.kubernetes.objects import Object, name_of
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.multicluster.engines import take
+from pytest_k8sha.experiments.federation.engines import take
 from pytest_k8sha.systems.ocm.lint_rules import CLUSTER, WORK
 from tests.integration.helpers import federation_rig
 from tests.integration.helpers.federation_rig import (

@@ -19,7 +19,7 @@ from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.certs import Authority, write
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.runtime import descriptors, processes
-from pytest_k8sha.rules.tenancy.admission_rules import API
+from pytest_k8sha.models.admission.admission_rules import API
 from tests.boundary.sitecustomize import is_inside
 
 ROOT = Path(__file__).parents[3]

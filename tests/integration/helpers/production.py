@@ -9,16 +9,16 @@ from typing import Any
 import yaml
 from click.testing import CliRunner
 
-from pytest_k8sha import reports
+from pytest_k8sha import results as reports
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.reports.findings import offenders
-from pytest_k8sha.reports.model import ReportModel
-from pytest_k8sha.reports.screen import rows
-from pytest_k8sha.reports.threshold import is_open
+from pytest_k8sha.results.findings import offenders
+from pytest_k8sha.results.model import ReportModel
+from pytest_k8sha.results.screen import rows
+from pytest_k8sha.results.threshold import is_open
 from tests.integration.helpers.audit_log import READS, is_review
 from tests.integration.helpers.commands import Home
 

@@ -7,7 +7,7 @@ import os
 
 import yaml
 
-from pytest_k8sha.rules import mutants
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.systems.helm import SYSTEM
 from tests.integration.helpers.helm import find_helm
 

@@ -16,6 +16,7 @@ from typing import Any
 import pytest
 import yaml
 
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.certs import Authority, write
@@ -25,15 +26,14 @@ from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import Run, nonce
 from pytest_k8sha.core.runtime import processes
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.models.admission.admission_rules import API
+from pytest_k8sha.models.tenants.tenancy_models.registry import Models
+from pytest_k8sha.models.tenants.tenant import Tenant
 from pytest_k8sha.plugin.fixture_support import inline_checks
-from pytest_k8sha.reports import load
-from pytest_k8sha.reports.model import Result
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.rules.tenancy.admission_rules import API
-from pytest_k8sha.rules.tenancy.models.registry import Models
-from pytest_k8sha.rules.tenancy.tenant import Tenant
+from pytest_k8sha.results import load
+from pytest_k8sha.results.model import Result
 from pytest_k8sha.systems import capsule, hnc, polaris
 from tests import detection
 from tests.conftest import KeptCluster, kept

@@ -16,15 +16,15 @@ import yaml
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.core.catalogue.declaration import Catalogue
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.runtime import processes
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.backup import plan
-from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan
-from pytest_k8sha.rules.catalogue import Catalogue
-from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.experiments.backups import plan
+from pytest_k8sha.experiments.backups.plan import ObjectStorePlan
 from pytest_k8sha.systems.velero import archive, server
 from pytest_k8sha.systems.velero.archive import API, ENDED
 from tests.integration.helpers import s3

@@ -14,19 +14,19 @@ from typing import Any
 import pytest
 import yaml
 
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.provisioner import ClusterProvisioner
 from pytest_k8sha.clusters.run import RunFolder
 from pytest_k8sha.clusters.spec import from_options
+from pytest_k8sha.core.catalogue.declaration import Catalogue
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.failover.http_server import Server
-from pytest_k8sha.faults.probes.steady_query import SteadyQuery
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.catalogue import Catalogue
+from pytest_k8sha.experiments.failover.http_server import Server
+from pytest_k8sha.experiments.probes.steady_query import SteadyQuery
 from pytest_k8sha.systems.prometheus.client import Client
 from tests import detection
 from tests.beside import served

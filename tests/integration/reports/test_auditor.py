@@ -21,9 +21,9 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from tests.unit import report_sample
+from tests.unit.audits.command import k8sha
 from tests.unit.core.safety.sample_record import ANCHOR, LINES, RECORD, problems
 from tests.unit.drill_sample import write_drill
-from tests.unit.reports.evidence.command import k8sha
 
 PACK = "evidence pack drill --key evidence.key --no-pdf -o evidence.tar.gz"
 VERIFY = "verify evidence --key evidence.pub"

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.continuity.drill_record import StepEntry, load
-from pytest_k8sha.reports import drill
+from pytest_k8sha.drills import report as drill
+from pytest_k8sha.drills.continuity.drill_record import StepEntry, load
 from tests.integration.helpers.browser import (
     LAPTOP,
     PHONE,

@@ -12,10 +12,10 @@ from click.testing import CliRunner
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.core.errors import ProgramUnavailable
 from pytest_k8sha.core.runtime import descriptors
-from pytest_k8sha.disaster_recovery.continuity.drill_record import Cause, load
-from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillFinding as Finding
-from pytest_k8sha.reports import drill
-from pytest_k8sha.reports.formats import pdf
+from pytest_k8sha.drills import report as drill
+from pytest_k8sha.drills.continuity.drill_record import Cause, load
+from pytest_k8sha.drills.continuity.drill_record import DrillFinding as Finding
+from pytest_k8sha.results.formats import pdf
 from tests.unit import report_sample
 from tests.unit.drill_sample import DIAGNOSIS, write_drill
 

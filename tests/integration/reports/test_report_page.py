@@ -11,11 +11,12 @@ from typing import TYPE_CHECKING
 import pytest
 import yaml
 
-from pytest_k8sha import RootCause, reports
-from pytest_k8sha.reports import html
-from pytest_k8sha.reports.formats import pdf
-from pytest_k8sha.reports.ownership import teams
-from pytest_k8sha.reports.problems import Problem, problems, todo_list
+from pytest_k8sha import RootCause
+from pytest_k8sha import results as reports
+from pytest_k8sha.results import html
+from pytest_k8sha.results.formats import pdf
+from pytest_k8sha.results.ownership import teams
+from pytest_k8sha.results.problems import Problem, problems, todo_list
 from tests.integration.helpers.browser import (
     LAPTOP,
     PHONE,
@@ -252,7 +253,7 @@ def test_hostile_text_stays_text(
     """A problem reads the same whether it is HTML or the script builds it from JSON."""
     texts = []
     for budget in (1_000_000, 0):
-        monkeypatch.setattr("pytest_k8sha.reports.sections.todo_view.HTML_BUDGET", budget)
+        monkeypatch.setattr("pytest_k8sha.results.sections.todo_view.HTML_BUDGET", budget)
         report = problem_sample.page(tmp_path / str(budget), suffix=HOSTILE)
         problem = problem_of(report, "app-00000")
         assert (f'id="problem-{problem.id}"' in report.read_text()) == bool(budget)

@@ -14,6 +14,11 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.mutants import Mutant
+from pytest_k8sha.checks.restore.backup_cronjobs import check_jobs_succeed
+from pytest_k8sha.checks.restore.backup_mistakes import check_backups
+from pytest_k8sha.checks.restore.coverage.checks import check_coverage
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
@@ -21,16 +26,12 @@ from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.clusters.providers.twin import origin
 from pytest_k8sha.clusters.providers.twin.placeholders import placeholder
 from pytest_k8sha.core import clock, yaml_io
+from pytest_k8sha.core.catalogue import permissions
 from pytest_k8sha.core.errors import ApiError, NotEvaluated
 from pytest_k8sha.core.model import Impact, Run, Verdict
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.backup.plan import RestorePlan
-from pytest_k8sha.rules import mutants, permissions
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.suites.restore.backup_cronjobs import check_jobs_succeed
-from pytest_k8sha.suites.restore.backup_mistakes import check_backups
-from pytest_k8sha.suites.restore.coverage import check_coverage
+from pytest_k8sha.experiments.backups.plan import RestorePlan
 from pytest_k8sha.systems import (
     cloudnativepg,
     csi_snapshots,

@@ -11,15 +11,15 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.checks.mutants import Mutant
+from pytest_k8sha.checks.restore.coverage.checks import check_coverage
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Run, Verdict, nonce
-from pytest_k8sha.disaster_recovery.backup.plan import RestorePlan
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.suites.restore.coverage import check_coverage
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.backups.plan import RestorePlan
 from pytest_k8sha.systems import csi_snapshots, k8up
 from tests import third_party
 from tests.integration.helpers.statuses import defined, kept

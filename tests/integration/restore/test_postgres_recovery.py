@@ -22,13 +22,13 @@ from types import SimpleNamespace
 import psutil
 import pytest
 
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.runtime import processes
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.backup import plan, real_restores
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.experiments.backups import plan, real_restores
 from pytest_k8sha.systems.postgres import SYSTEM
 from pytest_k8sha.systems.postgres.recovery.checks import check_recovery
 from tests import detection

@@ -5,16 +5,16 @@ from dataclasses import replace
 import pytest
 from click.testing import CliRunner
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.restore.rebuild.checks import check_recovery, check_recreation
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.model import Impact, Run, Verdict
 from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.restore.rebuild import check_recovery, check_recreation
 from tests import detection
 from tests.integration.helpers.statuses import REBUILD_KINDS, defined, kept, schemaless_crd
 

@@ -12,6 +12,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from pytest_k8sha.checks.mutants import Spoil
 from pytest_k8sha.clusters.cleanup.recover import recover
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import etcd as kube_etcd
@@ -25,13 +26,12 @@ from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety import journal
 from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.backup.manifests.backup import Backup, Key
-from pytest_k8sha.disaster_recovery.backup.manifests.restore import restore
-from pytest_k8sha.disaster_recovery.backup.plan import EtcdPlan
-from pytest_k8sha.faults.probes.cluster_health import canary
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Spoil
+from pytest_k8sha.experiments.backups.manifests.backup import Backup, Key
+from pytest_k8sha.experiments.backups.manifests.restore import restore
+from pytest_k8sha.experiments.backups.plan import EtcdPlan
+from pytest_k8sha.experiments.probes.cluster_health import canary
 from pytest_k8sha.systems.etcd import foreign_snapshot, restore_checks, snapshot, trial
 from pytest_k8sha.systems.etcd import restore as drill
 from pytest_k8sha.systems.etcd.gateway import Gateway, MemberGone

@@ -13,17 +13,17 @@ from pathlib import Path
 import pytest
 import yaml
 
+from pytest_k8sha.checks.restore import manifests as manifest_checks
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core.model import Run, Verdict
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.redact import Redactor
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.backup.manifests import backup, restore
-from pytest_k8sha.disaster_recovery.backup.manifests.backup import Backup, Key
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.restore import manifests as manifest_checks
+from pytest_k8sha.experiments.backups.manifests import backup, restore
+from pytest_k8sha.experiments.backups.manifests.backup import Backup, Key
 from tests.conftest import kept
 
 ROOT = Path(__file__).parents[3]

@@ -12,7 +12,7 @@ from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import Run
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.backup.manifests import restore, verification
+from pytest_k8sha.experiments.backups.manifests import restore, verification
 from tests import restore_objects as objects
 from tests.conftest import kept
 from tests.integration.restore.test_restore_manifests import command

@@ -16,6 +16,8 @@ from types import SimpleNamespace
 import pytest
 import yaml
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.restore.coverage.checks import check_coverage
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
@@ -25,12 +27,10 @@ from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of
 from pytest_k8sha.core.model import Run, Verdict, nonce
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety import hash_chain
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.backup import plan
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import THEN_BACK_UP
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.restore.coverage import check_coverage
+from pytest_k8sha.experiments.backups import plan
+from pytest_k8sha.models.backups.tools import THEN_BACK_UP
 from pytest_k8sha.systems.s3.bucket import opened
 from pytest_k8sha.systems.velero import SYSTEM as VELERO_SYSTEM
 from pytest_k8sha.systems.velero import archive, server, trial_restore

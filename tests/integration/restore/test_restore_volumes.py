@@ -10,17 +10,17 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.cleanup.sweep import Sweep
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import Run, Verdict, nonce
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.backup import helper_pod
-from pytest_k8sha.disaster_recovery.backup.plan import VolumePlan
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Mutant
+from pytest_k8sha.experiments.backups import helper_pod
+from pytest_k8sha.experiments.backups.plan import VolumePlan
 from pytest_k8sha.systems.csi_snapshots import SYSTEM as CSI_SNAPSHOTS_SYSTEM
 from pytest_k8sha.systems.csi_snapshots import snapshots as csi_snapshots
 from tests.integration.helpers import statuses

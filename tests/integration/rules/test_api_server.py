@@ -9,18 +9,19 @@ from itertools import product
 
 import pytest
 
+from pytest_k8sha.checks.availability.workloads.pod_specs import containers
+from pytest_k8sha.checks.tenancy.admission import pod_violations
+from pytest_k8sha.checks.tenancy.fair_share import quota_coverage
 from pytest_k8sha.core.kubernetes.quota_scopes import PodTraits, traits_of
 from pytest_k8sha.core.kubernetes.versions import minor_of
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
+from pytest_k8sha.core.verdicts.denial import LIMITS, POD_SECURITY, POLICY, QUOTA
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.denial import LIMITS, POD_SECURITY, POLICY, QUOTA
-from pytest_k8sha.rules.tenancy import admission_rules, pod_variants
-from pytest_k8sha.rules.tenancy.resource_usage import resource_limits
-from pytest_k8sha.rules.tenancy.tenant import Tenant
-from pytest_k8sha.rules.workloads.model import Inventory, Workload
-from pytest_k8sha.rules.workloads.pod_specs import containers
-from pytest_k8sha.suites.tenancy.admission import pod_violations
-from pytest_k8sha.suites.tenancy.fair_share import quota_coverage
+from pytest_k8sha.models.admission import admission_rules
+from pytest_k8sha.models.tenants import pod_variants
+from pytest_k8sha.models.tenants.resource_usage import resource_limits
+from pytest_k8sha.models.tenants.tenant import Tenant
+from pytest_k8sha.models.workloads.model import Inventory, Workload
 from tests.integration.rules.helpers.control_plane import (
     CONTAINER,
     DEADLINE,

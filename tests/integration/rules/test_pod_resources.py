@@ -9,8 +9,8 @@ import pytest
 
 from pytest_k8sha.core.kubernetes import limit_ranges, pod_quotas, pod_resources, quantity
 from pytest_k8sha.core.kubernetes.objects import Object
+from pytest_k8sha.core.verdicts.denial import UNSPECIFIED
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.denial import UNSPECIFIED
 from tests.integration.rules.helpers.control_plane import (
     CONTAINER,
     DEADLINE,

@@ -5,10 +5,10 @@ from __future__ import annotations
 from functools import partial
 from random import Random
 
+from pytest_k8sha.checks.availability.workloads.pod_placement import spread
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
-from pytest_k8sha.rules.workloads.model import Inventory, Workload
-from pytest_k8sha.rules.workloads.pod_placement import spread
+from pytest_k8sha.models.workloads.model import Inventory, Workload
 from tests.integration.rules.helpers.control_plane import ControlPlane, manifest, pod_of, workload
 
 EFFECTS = ["NoSchedule", "NoExecute", "PreferNoSchedule"]

@@ -12,8 +12,8 @@ import yaml
 
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.objects import Object
-from pytest_k8sha.rules.lint.linter import lint
-from pytest_k8sha.rules.lint.sources import files
+from pytest_k8sha.lint.linter import lint
+from pytest_k8sha.lint.sources import files
 from tests.integration.rules.helpers import edits
 from tests.integration.rules.helpers.control_plane import (
     CONTAINER,

@@ -7,18 +7,18 @@ from collections.abc import Iterable
 from random import Random
 from typing import Any
 
+from pytest_k8sha.checks.availability.disruptions.eviction import evict
+from pytest_k8sha.checks.availability.workloads import references
+from pytest_k8sha.checks.availability.workloads.disruptions import budgets
+from pytest_k8sha.checks.availability.workloads.scaling import scale_down
 from pytest_k8sha.core.clock import Deadline
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.conditions import is_observed
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.chaos.preflight import pod_risks
-from pytest_k8sha.rules.workloads import references
-from pytest_k8sha.rules.workloads.disruptions import budgets
-from pytest_k8sha.rules.workloads.model import Inventory, Workload
-from pytest_k8sha.rules.workloads.scaling import scale_down
-from pytest_k8sha.suites.availability.disruptions.eviction import evict
+from pytest_k8sha.experiments.faults.preflight import pod_risks
+from pytest_k8sha.models.workloads.model import Inventory, Workload
 from tests.integration.rules.helpers.control_plane import (
     CONTAINER,
     DEADLINE,

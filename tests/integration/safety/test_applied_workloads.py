@@ -11,7 +11,7 @@ TESTS = """
 import pytest
 from pytest_k8sha import Inconclusive
 from pytest_k8sha.plugin.fixture_support import inline_checks, running_test
-from pytest_k8sha.faults.service_tests.faults import WorkloadFaults
+from pytest_k8sha.experiments.faults.blocks.faults import WorkloadFaults
 
 def deployment(name, seconds=0, paused=False, **pod):
     labels = {"app": name}

@@ -12,11 +12,11 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 import yaml
 
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.core.errors import ProgramUnavailable
 from pytest_k8sha.core.runtime import processes
-from pytest_k8sha.reports import load
-from pytest_k8sha.reports.formats import pdf
-from pytest_k8sha.rules import mutants
+from pytest_k8sha.results import load
+from pytest_k8sha.results.formats import pdf
 from tests.beside import served
 from tests.canaries import ROOT, Canaries, filled, read
 from tests.integration.setups.conftest import lab  # noqa: F401 - a fixture

@@ -13,10 +13,10 @@ from pytest_k8sha.clusters.providers.local.nodes import connect
 from pytest_k8sha.clusters.providers.twin import snapshot_file
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.names import is_path_segment
-from pytest_k8sha.disaster_recovery.backup.manifests import backup
-from pytest_k8sha.reports import exceptions
-from pytest_k8sha.reports.exceptions import exceptions_file
-from pytest_k8sha.reports.findings import stable
+from pytest_k8sha.experiments.backups.manifests import backup
+from pytest_k8sha.results import exceptions
+from pytest_k8sha.results.exceptions import exceptions_file
+from pytest_k8sha.results.findings import stable
 from tests.integration.helpers.commands import Home
 
 API = "rbac.authorization.k8s.io/v1"

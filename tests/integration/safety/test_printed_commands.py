@@ -20,7 +20,7 @@ from pytest_k8sha.core.fix import Change
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES, Settings
 from pytest_k8sha.core.text import printable
-from pytest_k8sha.reports.fixes.fix_plan import Target
+from pytest_k8sha.results.fixes.fix_plan import Target
 from tests.hostile_names import names
 from tests.integration.helpers.commands import Home
 

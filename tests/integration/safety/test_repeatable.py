@@ -9,16 +9,16 @@ from pathlib import Path
 import pytest
 import yaml
 
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core.model import Run
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.reports import load
-from pytest_k8sha.reports.findings import offenders
-from pytest_k8sha.reports.problems import problems
-from pytest_k8sha.rules import mutants
+from pytest_k8sha.results import load
+from pytest_k8sha.results.findings import offenders
+from pytest_k8sha.results.problems import problems
 from tests.conftest import kept
 from tests.integration.helpers.commands import Home
 from tests.integration.setups.helpers.lab import Lab
@@ -109,8 +109,8 @@ def test_nights_with_overlapping_bindings_announce_only_more_access(lab, tmp_pat
 @pytest.mark.parametrize("commit", ["04b5516", "baba65ff", "bfd37659", "89964010"])
 def test_what_earlier_releases_stored_for_overlapping_bindings_still_applies(lab, tmp_path, commit):
     """The baseline has every finding, and the exceptions accept every finding."""
-    from pytest_k8sha.reports import exceptions
-    from pytest_k8sha.reports.nightly.baseline import Baseline, changes
+    from pytest_k8sha.nightly.baseline import Baseline, changes
+    from pytest_k8sha.results import exceptions
     from tests.unit.compat.upgrade import unpack
 
     stored = Baseline.model_validate_json(

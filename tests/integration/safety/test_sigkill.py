@@ -11,7 +11,7 @@ import pytest
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.hash_chain import Record
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.reports.formats.pdf import BROWSERS
+from pytest_k8sha.results.formats.pdf import BROWSERS
 from tests.integration.helpers.commands import COMMAND, Home
 from tests.integration.safety.helpers.relay import relay
 

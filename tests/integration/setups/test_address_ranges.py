@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import yaml
 
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core import model
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.reports import load
-from pytest_k8sha.rules import mutants
+from pytest_k8sha.results import load
 from pytest_k8sha.systems import external_dns
 from tests import detection
 from tests.conftest import kept
@@ -21,7 +21,7 @@ from tests.conftest import kept
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
-    from pytest_k8sha.reports.model import Result
+    from pytest_k8sha.results.model import Result
     from tests.integration.setups.helpers.lab import Lab
 
     Run = Callable[[dict[str, Any]], dict[str, Result]]

@@ -8,21 +8,21 @@ from typing import TYPE_CHECKING
 import pytest
 import yaml
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.failover.federation_sample import outage
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.core.catalogue.system_checks import checks_by_id
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, TransportError
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
-from pytest_k8sha.disaster_recovery.multicluster.engines import ClusterOverride, known
-from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
-from pytest_k8sha.disaster_recovery.multicluster.hub import HubEngine, Placement
-from pytest_k8sha.disaster_recovery.multicluster.propagation import Order
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.lint.linter import lint
-from pytest_k8sha.rules.lint.sources import files
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.rules.system_checks import checks_by_id
-from pytest_k8sha.suites.failover.federation_sample import outage
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.backups.manifests.backup import Key
+from pytest_k8sha.experiments.federation.engines import ClusterOverride, known
+from pytest_k8sha.experiments.federation.hub import HubEngine, Placement
+from pytest_k8sha.experiments.federation.plan import Plan
+from pytest_k8sha.experiments.federation.propagation import Order
+from pytest_k8sha.lint.linter import lint
+from pytest_k8sha.lint.sources import files
 from pytest_k8sha.systems import argo_cd, flux, karmada, kubefed, ocm
 from tests import detection
 from tests.integration.helpers.statuses import kept

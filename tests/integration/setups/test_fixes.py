@@ -9,11 +9,11 @@ import pytest
 import yaml
 
 from pytest_k8sha.core.errors import ApiError, WaitTimeout
-from pytest_k8sha.rules.lint import fixes
-from pytest_k8sha.rules.lint.linter import lint
-from pytest_k8sha.rules.lint.sources import files
+from pytest_k8sha.lint import fixes
+from pytest_k8sha.lint.linter import lint
+from pytest_k8sha.lint.sources import files
 from tests.integration.setups.helpers.lab import Lab
-from tests.unit.rules.lint.fix_manifests import LABELS, QUOTA, as_yaml, budget, deployment, obj
+from tests.unit.lint.fix_manifests import LABELS, QUOTA, as_yaml, budget, deployment, obj
 
 ZONE = "topology.kubernetes.io/zone"
 SPREAD = {

@@ -7,14 +7,14 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.errors import NotEvaluated, SystemAbsent
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.faults.meshes.mesh import MeshService
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.lint.linter import lint
-from pytest_k8sha.rules.lint.sources import files
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.meshes.mesh import MeshService
+from pytest_k8sha.lint.linter import lint
+from pytest_k8sha.lint.sources import files
 from pytest_k8sha.systems import consul, external_dns, haproxy, keepalived, metallb, submariner
 from pytest_k8sha.systems.consul.service_meshes import Consul
 from pytest_k8sha.systems.haproxy import checks as haproxy_checks

@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING
 import pytest
 import yaml
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.mutants import Change, Mutant
+from pytest_k8sha.core.catalogue.declaration import spec_of
+from pytest_k8sha.core.catalogue.system_checks import CHECKS
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.catalogue import spec_of
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Change, Mutant
-from pytest_k8sha.rules.system_checks import CHECKS
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.systems import cluster_api, kamaji, kcp, vcluster
 from tests import detection
 from tests.integration.helpers.statuses import kept

@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 if TYPE_CHECKING:
-    from pytest_k8sha.reports.model import Result
+    from pytest_k8sha.results.model import Result
     from tests.integration.setups.helpers.lab import Lab
 
 TENANTS = (

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING
 
 import yaml
 
-from pytest_k8sha.faults.meshes.mesh import MeshService
-from pytest_k8sha.faults.meshes.tokens import ISSUER, TokenIssuer
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.mutants import Mutant
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.mutants import Mutant
+from pytest_k8sha.experiments.meshes.mesh import MeshService
+from pytest_k8sha.experiments.meshes.tokens import ISSUER, TokenIssuer
 from pytest_k8sha.systems.istio import SYSTEM
 from pytest_k8sha.systems.istio.service_meshes import Istio
 from tests.integration.helpers.statuses import kept

@@ -6,11 +6,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.faults.meshes.mesh import MeshService
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Mutant
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.meshes.mesh import MeshService
 from pytest_k8sha.systems import linkerd
 from pytest_k8sha.systems.linkerd import checks
 from pytest_k8sha.systems.linkerd.service_meshes import Linkerd

@@ -6,15 +6,15 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.fleet import Fleet
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Run
-from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.federation.plan import Plan
 from pytest_k8sha.systems import calico, cilium
 from pytest_k8sha.systems.cilium.checks import check_mesh
 from tests import detection

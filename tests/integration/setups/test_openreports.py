@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.reports.formats import openreports
-from tests.unit.rules.lint.web_manifests import SERVICE, WEB
+from pytest_k8sha.results.formats import openreports
+from tests.unit.lint.web_manifests import SERVICE, WEB
 
 if TYPE_CHECKING:
     from tests.integration.setups.helpers.lab import Lab

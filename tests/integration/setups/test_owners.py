@@ -9,6 +9,9 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.checks.availability.broken_workloads import BrokenWorkloads
+from pytest_k8sha.checks.availability.workloads import references
+from pytest_k8sha.checks.availability.workloads.pod_placement import spread
 from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
@@ -16,12 +19,10 @@ from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.reports.model import Result
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads import inventory, operators, references
-from pytest_k8sha.rules.workloads.pod_placement import spread
-from pytest_k8sha.suites.availability.broken_workloads import BrokenWorkloads
+from pytest_k8sha.models.workloads import inventory, operators
+from pytest_k8sha.results.model import Result
 from tests.integration.setups.helpers.lab import Lab
 
 Results = dict[str, Result]

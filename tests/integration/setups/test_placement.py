@@ -9,25 +9,25 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.checks.availability.disruptions import draining
+from pytest_k8sha.checks.tenancy.fair_share.quota_remedies import QuotaRemedies
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.continuity import drill_record
-from pytest_k8sha.faults.chaos.engines import blocking_budgets
-from pytest_k8sha.faults.chaos.engines.nodes import NodesEngine
-from pytest_k8sha.faults.chaos.engines.nodes import node_fault_spec as taken
-from pytest_k8sha.faults.chaos.experiment import Blocked, Experiment
-from pytest_k8sha.faults.chaos.preflight import pod_target
-from pytest_k8sha.faults.probes import traffic_thresholds
-from pytest_k8sha.faults.service_tests.faults import WorkloadFaults
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads import inventory
-from pytest_k8sha.suites.availability.disruptions import draining
-from pytest_k8sha.suites.tenancy.fair_share.quota_remedies import QuotaRemedies
+from pytest_k8sha.drills.continuity import drill_record
+from pytest_k8sha.experiments.faults.blocks.faults import WorkloadFaults
+from pytest_k8sha.experiments.faults.engines import blocking_budgets
+from pytest_k8sha.experiments.faults.engines.nodes import NodesEngine
+from pytest_k8sha.experiments.faults.engines.nodes import node_fault_spec as taken
+from pytest_k8sha.experiments.faults.experiment import Blocked, Experiment
+from pytest_k8sha.experiments.faults.preflight import pod_target
+from pytest_k8sha.experiments.probes import traffic_thresholds
+from pytest_k8sha.models.workloads import inventory
 from tests.integration.setups.helpers.lab import Lab
 
 SELECTOR = {"matchLabels": {"app": "web"}}

@@ -17,8 +17,8 @@ from pytest_k8sha.core.errors import ApiError, NodesSimulated
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.secret_masks import Masks
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES, Settings
-from pytest_k8sha.rules.tenancy.failure_state import container_logs as diagnostic_logs
-from pytest_k8sha.rules.tenancy.failure_state.object_reader import Reader
+from pytest_k8sha.models.diagnosis.failure_state import container_logs as diagnostic_logs
+from pytest_k8sha.models.diagnosis.failure_state.object_reader import Reader
 from tests.integration.setups.helpers.lab import Lab
 
 CRD = """apiVersion: apiextensions.k8s.io/v1

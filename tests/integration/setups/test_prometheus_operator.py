@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.errors import ApiError
-from pytest_k8sha.rules import mutants
 from pytest_k8sha.systems import prometheus, thanos
 from tests.unit.systems.prometheus.linting import codes, custom, rule_object
 

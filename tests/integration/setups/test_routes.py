@@ -8,17 +8,17 @@ from typing import Any
 import pytest
 import yaml
 
+from pytest_k8sha.checks.tenancy.takeover import ingresses
 from pytest_k8sha.clusters.providers.local.certs import Authority
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.core.model import Verdict, nonce
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.multicluster import drift
-from pytest_k8sha.reports.model import Result
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.tenancy.models.registry import Models
-from pytest_k8sha.rules.workloads.admission import admission_requests
-from pytest_k8sha.suites.tenancy.takeover import ingresses
+from pytest_k8sha.models.admission import admission_requests
+from pytest_k8sha.models.fleet import drift
+from pytest_k8sha.models.tenants.tenancy_models.registry import Models
+from pytest_k8sha.results.model import Result
 from tests.integration.setups.helpers.lab import Lab
 
 API = "gateway.networking.k8s.io/v1"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pytest_k8sha.extension import eventually
-from pytest_k8sha.reports import load
+from pytest_k8sha.results import load
 from tests.integration.setups.helpers.lab import started_lab
 from tests.integration.setups.test_what_decides import (
     custom_kind,

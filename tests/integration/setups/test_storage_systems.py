@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.mutants import Change, Mutant
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Change, Mutant
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.systems import longhorn, rook
 from pytest_k8sha.systems.longhorn import checks as longhorn_checks
 from pytest_k8sha.systems.longhorn import placement, recurring_jobs

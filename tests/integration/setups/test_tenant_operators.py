@@ -9,23 +9,23 @@ from typing import TYPE_CHECKING
 import pytest
 import yaml
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.mutants import Mutant
+from pytest_k8sha.checks.tenancy.admission import admission_policies, exemptions
+from pytest_k8sha.checks.tenancy.fair_share import shared_quota
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 from pytest_k8sha.plugin.fixture_support import inline_checks
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.rules.tenancy.models.registry import Models
-from pytest_k8sha.suites.tenancy.admission import admission_policies, exemptions
-from pytest_k8sha.suites.tenancy.fair_share import shared_quota
 from pytest_k8sha.systems import capsule, hnc, rancher
 from tests import detection
 from tests.integration.helpers.statuses import kept
-from tests.unit.rules.lint.tenant_cases import GOOD as LINTED
-from tests.unit.rules.lint.tenant_cases import MISTAKES
+from tests.unit.lint.tenant_cases import GOOD as LINTED
+from tests.unit.lint.tenant_cases import MISTAKES
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -202,7 +202,7 @@ def test_the_rancher_model_waits_for_rancher(lab: Lab, monkeypatch: pytest.Monke
             subresource="status",
         )
     # The count cannot return to 0.
-    monkeypatch.setattr("pytest_k8sha.suites.tenancy.fair_share.quota.RECOUNT_TIMEOUT", 1.0)
+    monkeypatch.setattr("pytest_k8sha.checks.tenancy.fair_share.quota.RECOUNT_TIMEOUT", 1.0)
     judge = Judge()
     shared_quota.judge_total(judge, cluster, [tenant])
     assert (judge.conclude()[0], [measure.value for measure in judge.measures]) == (

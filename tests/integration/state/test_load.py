@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules import mutants
 from tests import detection
 from tests.integration.helpers import metrics
 from tests.integration.setups.conftest import lab  # noqa: F401

@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha import reports
+from pytest_k8sha import results as reports
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.reports.problems.grouping import object_problems
-from pytest_k8sha.rules import mutants
+from pytest_k8sha.results.problems.grouping import object_problems
 from tests import detection
 from tests.integration.setups.conftest import lab  # noqa: F401
 

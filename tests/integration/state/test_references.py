@@ -6,6 +6,7 @@ import json
 
 import pytest
 
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
@@ -14,7 +15,6 @@ from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import Run, Verdict
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules import mutants
 from tests import detection
 from tests.conftest import kept
 from tests.integration.helpers.commands import Home

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import pytest
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.availability.unhealthy_objects import check_events, check_status
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core.model import LABEL_RUN, Run
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.reports import load
-from pytest_k8sha.reports.problems import problems
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability.unhealthy_objects import check_events, check_status
+from pytest_k8sha.results import load
+from pytest_k8sha.results.problems import problems
 from tests import detection
 from tests.conftest import kept
 from tests.integration.helpers.commands import Home

@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha import reports
+from pytest_k8sha import results as reports
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.twin import snapshot_file
 from pytest_k8sha.clusters.usage import model
@@ -16,9 +17,8 @@ from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.model import Run
 from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.reports.findings import offenders
-from pytest_k8sha.reports.model import ReportModel
-from pytest_k8sha.rules import mutants
+from pytest_k8sha.results.findings import offenders
+from pytest_k8sha.results.model import ReportModel
 from pytest_k8sha.systems.eks import usage_support
 from pytest_k8sha.systems.prometheus import peaks
 from tests import detection

@@ -13,7 +13,7 @@ from pytest_k8sha.clusters.usage.source import UsageSource
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError
 from tests.integration.helpers import backfill
-from tests.unit.suites.test_usage_figures import GI, judged, node, obj
+from tests.unit.checks.availability.test_usage_figures import GI, judged, node, obj
 
 EAST = 'site="east",node="n0",namespace="shop"'
 WEST = 'site="west",node="w0",namespace="shop"'

@@ -13,13 +13,13 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha import reports
+from pytest_k8sha import results as reports
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.model import Impact, nonce
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.continuity import drill_record
+from pytest_k8sha.drills.continuity import drill_record
 from tests import detection, example_system
 from tests.drill_files import drill_file
 from tests.example_system import CHECK, FIXTURES, MUTANT, broken, good

@@ -19,23 +19,23 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.availability.stateful.storage import StorageHealthRule
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.catalogue.declaration import SUITES
 from pytest_k8sha.core.errors import ApiError, K8shaError
 from pytest_k8sha.core.model import Impact, Run, Verdict, nonce
 from pytest_k8sha.core.registry import System, systems
 from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.backup import plan
+from pytest_k8sha.experiments.backups import plan
 from pytest_k8sha.plugin.fixture_support import inline_checks
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.catalogue import SUITES
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.suites.availability.stateful.storage import StorageHealthRule
 from pytest_k8sha.systems.velero.backup_checks import SCHEDULE
 from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 from tests import detection, example_system

@@ -6,12 +6,12 @@ from collections.abc import Iterator
 
 import pytest
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.mutants import Mutant
+from pytest_k8sha.checks.tenancy.provisioning import inherited_policies
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.suites.tenancy.provisioning import inherited_policies
 from pytest_k8sha.systems.capsule import SYSTEM
 from tests.integration.helpers.tenant_operators import (
     Rig,

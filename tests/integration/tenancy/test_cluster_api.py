@@ -18,6 +18,7 @@ from typing import Any
 import pytest
 import yaml
 
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.clusters.providers.local.certs import Authority, write
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.conditions import condition
@@ -25,8 +26,7 @@ from pytest_k8sha.core.kubernetes.objects import Object, name_of
 from pytest_k8sha.core.kubernetes.patches import merge
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.tenancy.guests.access import Access
+from pytest_k8sha.models.tenants.guests.access import Access
 from pytest_k8sha.systems.cluster_api import SYSTEM
 from tests import detection
 from tests.conftest import kept

@@ -10,18 +10,18 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from random import Random
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.checks.tenancy.forbidden_requests import Attempt, computed_denial
+from pytest_k8sha.checks.tenancy.rbac import access_matrix
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.clock import epoch
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import Impact, Run
 from pytest_k8sha.core.runtime.processes import ProcessId
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually, parallel_map
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.tenancy.permissions.access import Pair, review_access
-from pytest_k8sha.rules.tenancy.permissions.authorizers import Authorizers
-from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant, authorize
-from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, computed_denial
-from pytest_k8sha.suites.tenancy.rbac import access_matrix
+from pytest_k8sha.models.rbac.access import Pair, review_access
+from pytest_k8sha.models.rbac.authorizers import Authorizers
+from pytest_k8sha.models.tenants.tenant import Persona, Tenant, authorize
 from tests.integration.helpers.local_clusters import make, provider_in
 
 if TYPE_CHECKING:

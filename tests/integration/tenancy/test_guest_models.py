@@ -19,21 +19,21 @@ import pytest
 import urllib3
 import yaml
 
+from pytest_k8sha.checks.tenancy.guest_clusters import guest_api
+from pytest_k8sha.checks.tenancy.provisioning import lifecycle
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import Run, Verdict
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.reports import load
-from pytest_k8sha.reports.model import Result
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.tenancy.guests.access import Access
-from pytest_k8sha.rules.tenancy.guests.model import Guest
-from pytest_k8sha.rules.tenancy.models.registry import Models
-from pytest_k8sha.suites.tenancy.guest_clusters import guest_api
-from pytest_k8sha.suites.tenancy.provisioning import lifecycle
+from pytest_k8sha.models.tenants.guests.access import Access
+from pytest_k8sha.models.tenants.guests.model import Guest
+from pytest_k8sha.models.tenants.tenancy_models.registry import Models
+from pytest_k8sha.results import load
+from pytest_k8sha.results.model import Result
 from pytest_k8sha.systems import cluster_api, kamaji, kcp
 from tests import detection
 from tests.conftest import kept

@@ -8,15 +8,15 @@ from collections.abc import Iterator
 import pytest
 
 from fixtures.examples.tenant_controller import CLASS, RBAC, Controller, connect
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.mutants import Change, Mutant
+from pytest_k8sha.checks.tenancy.provisioning import inherited_policies
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.models.tenants.tenancy_models.tenant_schemas import RESOURCES, normalized
 from pytest_k8sha.plugin.fixture_support import inline_checks
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Change, Mutant
-from pytest_k8sha.rules.tenancy.models.tenant_schemas import RESOURCES, normalized
-from pytest_k8sha.suites.tenancy.provisioning import inherited_policies
 from pytest_k8sha.systems.tenant_crd import SYSTEM
 from tests import detection
 from tests.integration.helpers.statuses import kept

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 import pytest
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.tenancy.provisioning import inherited_policies
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.tenancy.admission_rules import API
-from pytest_k8sha.suites.tenancy.provisioning import inherited_policies
+from pytest_k8sha.models.admission.admission_rules import API
 from pytest_k8sha.systems.hnc import SYSTEM
 from tests.integration.helpers.tenant_operators import (
     Rig,

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.clusters.providers.context import ContextProvider
@@ -19,8 +20,7 @@ from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import Impact, Run, nonce
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.tenancy.guests.access import Access
+from pytest_k8sha.models.tenants.guests.access import Access
 from pytest_k8sha.systems.kcp import SYSTEM
 from tests import detection
 from tests.integration.helpers.guest_hosts import Host, linted, problems

@@ -14,8 +14,8 @@ from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.tenancy.template import establish
-from pytest_k8sha.rules.tenancy.tenant import Tenant
+from pytest_k8sha.models.tenants.template import establish
+from pytest_k8sha.models.tenants.tenant import Tenant
 from pytest_k8sha.systems.polaris import EXEMPT, SYSTEM, WEBHOOK
 from tests.integration.helpers.tenant_operators import (
     Rig,

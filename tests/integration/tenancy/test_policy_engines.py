@@ -14,17 +14,17 @@ import yaml
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.spec import TenantSpec
+from pytest_k8sha.core.catalogue.declaration import Catalogue
 from pytest_k8sha.core.clock import epoch
 from pytest_k8sha.core.errors import WaitTimeout
 from pytest_k8sha.core.model import Run, Verdict
 from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.catalogue import Catalogue
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.tenancy import admission_rules
-from pytest_k8sha.rules.tenancy.template import establish
-from pytest_k8sha.rules.tenancy.tenant import Tenant
+from pytest_k8sha.models.admission import admission_rules
+from pytest_k8sha.models.tenants.template import establish
+from pytest_k8sha.models.tenants.tenant import Tenant
 from tests.integration.helpers import policy_engines
 from tests.integration.helpers.local_clusters import make, provider_in
 

@@ -6,6 +6,17 @@ from types import SimpleNamespace
 
 import pytest
 
+from pytest_k8sha.checks.tenancy.admission import podsecurity_labels
+from pytest_k8sha.checks.tenancy.fair_share import quota
+from pytest_k8sha.checks.tenancy.provisioning import leftovers, lifecycle
+from pytest_k8sha.checks.tenancy.rbac import (
+    access_matrix,
+    escalation,
+    pod_access,
+    secrets,
+    visibility,
+)
+from pytest_k8sha.checks.tenancy.takeover import hijacking
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube.client import TIMEOUT
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
@@ -14,23 +25,12 @@ from pytest_k8sha.core.clock import Deadline, epoch
 from pytest_k8sha.core.errors import ImpactRefused
 from pytest_k8sha.core.model import Impact, Run, Verdict, nonce
 from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.tenancy import template
-from pytest_k8sha.rules.tenancy.failure_state import diagnostics
-from pytest_k8sha.rules.tenancy.permissions import access
-from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
-from pytest_k8sha.suites.tenancy.admission import podsecurity_labels
-from pytest_k8sha.suites.tenancy.fair_share import quota
-from pytest_k8sha.suites.tenancy.provisioning import leftovers, lifecycle
-from pytest_k8sha.suites.tenancy.rbac import (
-    access_matrix,
-    escalation,
-    pod_access,
-    secrets,
-    visibility,
-)
-from pytest_k8sha.suites.tenancy.takeover import hijacking
+from pytest_k8sha.models.diagnosis.failure_state import diagnostics
+from pytest_k8sha.models.rbac import access
+from pytest_k8sha.models.tenants import template
+from pytest_k8sha.models.tenants.tenant import Persona, Tenant
 
 RBAC = "rbac.authorization.k8s.io"
 

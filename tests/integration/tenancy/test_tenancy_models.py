@@ -13,30 +13,30 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import yaml
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.tenancy.provisioning import creation, leftovers, lifecycle, tenant_object
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.clusters.spec import TenantSpec
+from pytest_k8sha.core.catalogue.declaration import Catalogue
 from pytest_k8sha.core.clock import epoch
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, UsageError
 from pytest_k8sha.core.model import LABEL_RUN, Impact, Run, Verdict, nonce
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.catalogue import Catalogue
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.tenancy.models.registry import Models
-from pytest_k8sha.rules.tenancy.models.tenant_crd import API, KIND
-from pytest_k8sha.rules.tenancy.tenant import Persona
-from pytest_k8sha.suites.tenancy.provisioning import creation, leftovers, lifecycle, tenant_object
+from pytest_k8sha.models.tenants.tenancy_models.registry import Models
+from pytest_k8sha.models.tenants.tenancy_models.tenant_crd import API, KIND
+from pytest_k8sha.models.tenants.tenant import Persona
 from tests import detection
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.rules.tenancy.tenant import Tenant
+    from pytest_k8sha.models.tenants.tenant import Tenant
     from tests.conftest import KeptCluster
 
 ROOT = Path(__file__).resolve().parents[3]

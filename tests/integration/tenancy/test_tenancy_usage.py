@@ -16,14 +16,14 @@ from pytest_k8sha.core.clock import epoch
 from pytest_k8sha.core.model import Run, nonce
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.tenancy import pod_variants
-from pytest_k8sha.rules.tenancy.models.registry import Models
+from pytest_k8sha.models.tenants import pod_variants
+from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-    from pytest_k8sha.rules.tenancy.tenant import Tenant
+    from pytest_k8sha.models.tenants.tenant import Tenant
     from tests.conftest import KeptCluster
 
 ASKED = {"requests": {"cpu": "1900m", "memory": "1Gi"}, "limits": {"cpu": "1900m", "memory": "1Gi"}}

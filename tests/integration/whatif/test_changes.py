@@ -7,14 +7,14 @@ from pathlib import Path
 import pytest
 import yaml
 
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.cli.checks.whatif import MARKDOWN
 from pytest_k8sha.clusters.providers.local.programs import Finder
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES, Settings
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.reports import load
-from pytest_k8sha.rules import mutants
+from pytest_k8sha.results import load
 from pytest_k8sha.whatif.change import manifests
 from tests import detection
 from tests.integration.setups.conftest import lab  # noqa: F401

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from pytest_k8sha import reports
+from pytest_k8sha import results as reports
 from pytest_k8sha.core.runtime.processes import ProcessId
 from tests.integration.helpers.commands import Home
 from tests.integration.helpers.local_clusters import make, provider_in

@@ -9,14 +9,14 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha import reports
+from pytest_k8sha import results as reports
 from pytest_k8sha.clusters.dependencies.declared import declared_map
 from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
 from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.core.model import LABEL_RUN, Impact
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.reports.dependencies.text import block_on_hang
+from pytest_k8sha.results.dependencies.text import block_on_hang
 from tests.integration.helpers.commands import Home
 from tests.integration.helpers.whatif_source import PROD, Source
 from tests.unit.dependency_sample import config_map, deployment, ingress, service

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.reports import make
+from pytest_k8sha.results import make
 from tests.integration.helpers.browser import (
     LAPTOP,
     PHONE,
@@ -14,7 +14,7 @@ from tests.integration.helpers.browser import (
     on_first_screen,
     sideways_overflow,
 )
-from tests.unit.reports.whatif_samples import company, large
+from tests.unit.whatif.whatif_samples import company, large
 
 if TYPE_CHECKING:
     from pathlib import Path

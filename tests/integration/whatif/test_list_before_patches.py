@@ -7,11 +7,11 @@ import signal
 
 import pytest
 
-from pytest_k8sha import reports
+from pytest_k8sha import results as reports
 from pytest_k8sha.clusters.providers.local.commands import APISERVER, KWOK
 from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.reports.problems import problems
+from pytest_k8sha.results.problems import problems
 from tests.integration.helpers.commands import COMMAND_TIMEOUT, Home, kill
 from tests.integration.whatif.helpers import source_objects as objects
 

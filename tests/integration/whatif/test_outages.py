@@ -14,7 +14,7 @@ from pytest_k8sha.core.kubernetes.objects import is_being_deleted
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.reports import load
+from pytest_k8sha.results import load
 from tests.beside import served
 from tests.conftest import kept
 from tests.integration.helpers.commands import COMMAND, COMMAND_TIMEOUT, ROOT, Home

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from pytest_k8sha import reports
+from pytest_k8sha import results as reports
 from pytest_k8sha.clusters.providers.local.programs import Finder
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.core.model import Impact, Verdict

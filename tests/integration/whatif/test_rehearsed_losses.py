@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules import mutants
 from tests import detection
 from tests.integration.helpers.commands import Home, kill
 from tests.integration.setups.conftest import lab  # noqa: F401

@@ -13,7 +13,9 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from pytest_k8sha import reports
+from pytest_k8sha import results as reports
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.availability.restarts import checks as restarts
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube.listing.data_keys import list_keys
@@ -23,15 +25,13 @@ from pytest_k8sha.core.model import Impact, Run, Verdict, nonce
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.reports.findings import offenders
-from pytest_k8sha.reports.model import ReportModel
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads import inventory
-from pytest_k8sha.rules.workloads.restarts import pod_security
-from pytest_k8sha.rules.workloads.restarts.admission import ENFORCE
-from pytest_k8sha.suites.availability import restarts
+from pytest_k8sha.models.restarts import pod_security
+from pytest_k8sha.models.restarts.admission import ENFORCE
+from pytest_k8sha.models.workloads import inventory
+from pytest_k8sha.results.findings import offenders
+from pytest_k8sha.results.model import ReportModel
 from tests import detection, image_registry
 from tests.integration.helpers.commands import Home
 from tests.integration.helpers.kubectl_program import kubectl  # noqa: F401

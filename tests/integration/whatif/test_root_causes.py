@@ -11,9 +11,9 @@ from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability.rehearsals.rehearsed_losses import judge_nodes, judge_upgrade
-from pytest_k8sha.suites.availability.rehearsals.rehearsed_starts import judge_future_pods
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.whatif.checks.rehearsed_losses import judge_nodes, judge_upgrade
+from pytest_k8sha.whatif.checks.rehearsed_starts import judge_future_pods
 from pytest_k8sha.whatif.sweep import Sweep
 from tests.integration.whatif.test_sweep import journal  # noqa: F401
 

@@ -16,14 +16,14 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha import reports
+from pytest_k8sha import results as reports
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.endpoints import ready_endpoints
 from pytest_k8sha.core.kubernetes.patches import merge
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules import mutants
 from tests import detection
 from tests.integration.helpers.commands import Home
 from tests.integration.helpers.local_clusters import client_of, make, provider_in

@@ -17,7 +17,7 @@ from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.core.safety.journal import Journal
-from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.whatif import findings, verdicts
 from pytest_k8sha.whatif.drains import Drain
 from pytest_k8sha.whatif.outcomes import Scenario

@@ -45,9 +45,9 @@ from tests.integration.helpers.copies import SPEC, leaks, opened, wait
 USER_TEST = """
 import pytest
 
-from pytest_k8sha.faults.chaos.engines.registry import engine_for
-from pytest_k8sha.faults.chaos.experiment import Experiment
-from pytest_k8sha.faults.chaos.spec import experiment_spec
+from pytest_k8sha.experiments.faults.engines.registry import engine_for
+from pytest_k8sha.experiments.faults.experiment import Experiment
+from pytest_k8sha.experiments.faults.spec import experiment_spec
 
 
 def test_during_a_fault(cluster):

@@ -17,8 +17,8 @@ from pytest_k8sha.core.model import LABEL_OWNER, LABEL_RUN, Run, nonce
 from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.tenancy import pod_variants
-from pytest_k8sha.rules.tenancy.models.registry import Models
+from pytest_k8sha.models.tenants import pod_variants
+from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 from tests.integration.helpers.local_clusters import make, provider_in
 from tests.integration.helpers.production import LEAK, SKIP, Production
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from pytest_k8sha import reports
+from pytest_k8sha import results as reports
 from pytest_k8sha.clusters.providers.local.options import LocalOptions
 from pytest_k8sha.clusters.providers.twin import control_plane, provider, snapshot_file
 from pytest_k8sha.core.kubernetes.conditions import is_ready

@@ -6,10 +6,10 @@ import json
 
 import pytest
 
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.core.kubernetes.well_known_labels import CONTROL_PLANE, MASTER
 from pytest_k8sha.core.model import Impact
-from pytest_k8sha.reports import load
-from pytest_k8sha.rules import mutants
+from pytest_k8sha.results import load
 from pytest_k8sha.whatif.upgrade import removed_apis
 from pytest_k8sha.whatif.upgrade.api_usage import LAST_APPLIED
 from tests import detection

@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.systems.kind.engine import Engine
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from tests.kind import program_images
 from tests.third_party import documents, program
 

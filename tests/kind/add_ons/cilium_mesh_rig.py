@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.systems.kind.engine import Engine
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from tests.kind import plugin_rig, program_images
 from tests.kind.add_ons import cilium_rig
 from tests.kind.kind_clusters import Images

@@ -11,9 +11,9 @@ from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.meshes.callers import CONTAINER, Caller
-from pytest_k8sha.faults.meshes.mesh import CALLERS, PORT, MeshService
-from pytest_k8sha.faults.meshes.testbed import OUTSIDER, Testbed
+from pytest_k8sha.experiments.meshes.callers import CONTAINER, Caller
+from pytest_k8sha.experiments.meshes.mesh import CALLERS, PORT, MeshService
+from pytest_k8sha.experiments.meshes.testbed import OUTSIDER, Testbed
 from pytest_k8sha.systems.istio.service_meshes import SECURITY, Istio
 from tests.kind.add_ons.istio_rig import ROOT
 from tests.kind.add_ons.service_meshes import Comparison, evaluated

@@ -11,16 +11,16 @@ from typing import Any
 
 import yaml
 
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.clusters.providers.local.certs import Authority
 from pytest_k8sha.core import clock, yaml_io
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.rules.tenancy.network.probing import probe_pods
+from pytest_k8sha.experiments.connections.probing import probe_pods
 from pytest_k8sha.systems.istio import SYSTEM
-from pytest_k8sha.systems.kind.engine import Engine
 from tests.kind.add_ons import service_meshes
 from tests.third_party import data, program
 

@@ -17,9 +17,9 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.objects import Object, name_of, value_at
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually, parallel_map
-from pytest_k8sha.faults.meshes import callers
-from pytest_k8sha.faults.meshes.callers import Reply
-from pytest_k8sha.rules.tenancy.network.probing import probe_pods
+from pytest_k8sha.experiments.connections.probing import probe_pods
+from pytest_k8sha.experiments.meshes import callers
+from pytest_k8sha.experiments.meshes.callers import Reply
 from pytest_k8sha.systems.linkerd.policy_evaluation import DEFAULT_POLICY, GROUP
 from pytest_k8sha.systems.linkerd.policy_rules import ACCESS_POLICIES, GATEWAY_API, INJECT
 from tests.kind.add_ons.linkerd_rig import OFFICE, TIMEOUT, namespace

@@ -12,8 +12,10 @@ from typing import Any
 import pytest
 import yaml
 
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.clusters.providers.local.certs import Authority
 from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.kubernetes.containers import all_containers
@@ -21,9 +23,7 @@ from pytest_k8sha.core.kubernetes.objects import Object, name_of
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.rules.tenancy.network.probing import probe_pods
-from pytest_k8sha.systems.kind.engine import Engine
+from pytest_k8sha.experiments.connections.probing import probe_pods
 from pytest_k8sha.systems.linkerd.service_meshes import COMPONENT, INJECT
 from tests.kind import kind_clusters
 from tests.kind.add_ons import service_meshes

@@ -15,11 +15,11 @@ from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.tenancy import escape_pods
-from pytest_k8sha.rules.tenancy.network import tenant_connections
-from pytest_k8sha.rules.tenancy.network.probing import probe_pods
-from pytest_k8sha.rules.tenancy.network.probing.agnhost import dial
-from pytest_k8sha.rules.tenancy.network.probing.changes import DIAL_TIMEOUT, has_answered
+from pytest_k8sha.experiments import tenant_pods as escape_pods
+from pytest_k8sha.experiments.connections.probing import probe_pods
+from pytest_k8sha.experiments.connections.probing.agnhost import dial
+from pytest_k8sha.experiments.connections.probing.changes import DIAL_TIMEOUT, has_answered
+from pytest_k8sha.models.network import tenant_connections
 
 Connection = tuple[str, str, str, int]
 """The source, the target, the protocol and the port."""

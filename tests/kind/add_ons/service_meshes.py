@@ -8,17 +8,17 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+from pytest_k8sha.checks.availability.networking import mesh_traffic
+from pytest_k8sha.checks.mutants import Mutant
+from pytest_k8sha.checks.tenancy.network_isolation import mesh_access
 from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of
-from pytest_k8sha.faults.chaos.stopped_containers import SUFFIX
-from pytest_k8sha.faults.meshes.testbed import Testbed, run_trial
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.rules.tenancy.network import tenant_connections
-from pytest_k8sha.rules.tenancy.network.tenant_connections import TenantConnections
-from pytest_k8sha.suites.availability.networking import mesh_traffic
-from pytest_k8sha.suites.tenancy.network_isolation import mesh_access
-from pytest_k8sha.systems.kind.engine import Engine
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.faults.stopped_containers import SUFFIX
+from pytest_k8sha.experiments.meshes.testbed import Testbed, run_trial
+from pytest_k8sha.models.network import tenant_connections
+from pytest_k8sha.models.network.tenant_connections import TenantConnections
 from tests import detection
 from tests.integration.helpers.commands import Home
 from tests.kind import program_images

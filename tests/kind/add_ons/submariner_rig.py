@@ -17,11 +17,11 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.kind.engine import Engine
+from pytest_k8sha.clusters.providers.kind.options import KindOptions
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.tenancy.network.probing import probe_pods
-from pytest_k8sha.systems.kind.engine import Engine
-from pytest_k8sha.systems.kind.options import KindOptions
+from pytest_k8sha.experiments.connections.probing import probe_pods
 from tests.kind import kind_clusters, plugin_rig, program_images
 from tests.third_party import documents, program
 

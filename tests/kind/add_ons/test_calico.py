@@ -10,16 +10,16 @@ from pathlib import Path
 
 import pytest
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.availability.networking import network_replica_loss, network_replicas
 from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.chaos.stopped_containers import SUFFIX
-from pytest_k8sha.reports import load
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability.networking import network_replica_loss, network_replicas
+from pytest_k8sha.experiments.faults.stopped_containers import SUFFIX
+from pytest_k8sha.results import load
 from pytest_k8sha.systems.calico import SYSTEM, checks
-from pytest_k8sha.systems.kind.engine import Engine
 from tests import detection
 from tests.integration.helpers.commands import Home
 from tests.kind import kind_clusters, plugin_rig

@@ -7,11 +7,11 @@ from collections.abc import Iterator
 
 import pytest
 
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.lint.for_systems.network_addons import INVALID_POLICY, ClusterScope
+from pytest_k8sha.lint.for_systems.network_addons import INVALID_POLICY, ClusterScope
 from pytest_k8sha.systems.calico import SYSTEM, checks, policy_rules
 from tests import detection
 from tests.kind import kind_clusters, plugin_rig

@@ -9,13 +9,13 @@ from pathlib import Path
 
 import pytest
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.availability.networking import network_replica_loss
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.faults.chaos.stopped_containers import SUFFIX
-from pytest_k8sha.reports import load
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability.networking import network_replica_loss
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.faults.stopped_containers import SUFFIX
+from pytest_k8sha.results import load
 from pytest_k8sha.systems.cilium.network_components import LEASE
 from tests import detection
 from tests.integration.helpers.commands import Home

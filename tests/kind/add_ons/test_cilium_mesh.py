@@ -12,22 +12,22 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.clusters.fleet import Fleet
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.conditions import condition
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import Verdict, nonce
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
-from pytest_k8sha.faults.meshes.callers import Caller
-from pytest_k8sha.faults.meshes.testbed import Testbed
-from pytest_k8sha.reports import load
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.tenancy.network import tenant_connections
+from pytest_k8sha.experiments.federation.plan import Plan
+from pytest_k8sha.experiments.meshes.callers import Caller
+from pytest_k8sha.experiments.meshes.testbed import Testbed
+from pytest_k8sha.models.network import tenant_connections
+from pytest_k8sha.results import load
 from pytest_k8sha.systems.cilium import checks, policy_rules
 from pytest_k8sha.systems.cilium.cluster_mesh import AFFINITY, GLOBAL, GLOBAL_NAMESPACE, SHARED
 from pytest_k8sha.systems.cilium.policy_evaluation import CLUSTER
-from pytest_k8sha.systems.kind.engine import Engine
 from tests import detection
 from tests.integration.helpers.commands import Home
 from tests.kind import kind_clusters, trial_services

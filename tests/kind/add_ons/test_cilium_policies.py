@@ -11,7 +11,7 @@ from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.kubernetes.conditions import condition
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.lint.for_systems.network_addons import INVALID_POLICY, ClusterScope
+from pytest_k8sha.lint.for_systems.network_addons import INVALID_POLICY, ClusterScope
 from pytest_k8sha.systems.cilium import policy_rules
 from tests.kind import kind_clusters, plugin_rig
 from tests.kind.add_ons import cilium_policies, cilium_rig, policy_packets

@@ -10,12 +10,12 @@ from pathlib import Path
 
 import pytest
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.failover import mesh_failover
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.fleet import Fleet
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.suites.failover import mesh_failover
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.systems.istio import SYSTEM
-from pytest_k8sha.systems.kind.engine import Engine
 from tests.kind import kind_clusters
 from tests.kind.add_ons import istio_policies, istio_rig, service_meshes
 from tests.kind.add_ons.service_meshes import TRIALS

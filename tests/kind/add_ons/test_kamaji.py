@@ -15,20 +15,20 @@ from typing import Any
 import pytest
 import yaml
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.mutants import Change, Mutant
 from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.kind.engine import Engine
+from pytest_k8sha.clusters.providers.kind.options import KindOptions
 from pytest_k8sha.clusters.providers.local.certs import Authority
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.objects import Object, name_of, value_at
 from pytest_k8sha.core.kubernetes.patches import merge
 from pytest_k8sha.core.wait import eventually, parallel_map
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.mutants import Change, Mutant
-from pytest_k8sha.rules.tenancy.guests.model import Guest
-from pytest_k8sha.rules.tenancy.guests.session import opened
+from pytest_k8sha.models.tenants.guests.model import Guest
+from pytest_k8sha.models.tenants.guests.session import opened
 from pytest_k8sha.systems.kamaji import SYSTEM
-from pytest_k8sha.systems.kind.engine import Engine
-from pytest_k8sha.systems.kind.options import KindOptions
 from tests import detection, third_party
 from tests.integration.helpers.guest_hosts import Host, linted, problems
 from tests.kind import kind_clusters

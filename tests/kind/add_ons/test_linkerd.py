@@ -13,20 +13,20 @@ from pathlib import Path
 import pytest
 import yaml
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.core.errors import ApiError, Inconclusive
 from pytest_k8sha.core.kubernetes.objects import Object, name_of
 from pytest_k8sha.core.kubernetes.patches import merge
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.meshes.callers import PATH
-from pytest_k8sha.faults.meshes.mesh import MeshService
-from pytest_k8sha.faults.meshes.testbed import OUTSIDER, Testbed, settle
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.lint.linter import lint
-from pytest_k8sha.rules.lint.sources import files
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.systems.kind.engine import Engine
+from pytest_k8sha.experiments.meshes.callers import PATH
+from pytest_k8sha.experiments.meshes.mesh import MeshService
+from pytest_k8sha.experiments.meshes.testbed import OUTSIDER, Testbed, settle
+from pytest_k8sha.lint.linter import lint
+from pytest_k8sha.lint.sources import files
 from pytest_k8sha.systems.linkerd import SYSTEM, checks, links
 from pytest_k8sha.systems.linkerd.service_meshes import Linkerd
 from tests import detection

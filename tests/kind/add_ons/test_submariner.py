@@ -14,18 +14,18 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.checks.failover.fleet import look
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.fleet import Fleet
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict, nonce
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
-from pytest_k8sha.faults.meshes.callers import Caller
-from pytest_k8sha.faults.meshes.testbed import Testbed
-from pytest_k8sha.reports import load
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.failover.fleet import look
-from pytest_k8sha.systems.kind.engine import Engine
+from pytest_k8sha.experiments.federation.plan import Plan
+from pytest_k8sha.experiments.meshes.callers import Caller
+from pytest_k8sha.experiments.meshes.testbed import Testbed
+from pytest_k8sha.results import load
 from pytest_k8sha.systems.mcs_api import checks as mcs
 from pytest_k8sha.systems.submariner import checks
 from pytest_k8sha.systems.submariner.service_meshes import Submariner

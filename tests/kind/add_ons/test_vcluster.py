@@ -17,16 +17,16 @@ from typing import Any
 import pytest
 import yaml
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.clusters.providers.local.certs import Authority
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.patches import merge
-from pytest_k8sha.reports import load
-from pytest_k8sha.reports.model import Result
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.systems.kind.engine import Engine
+from pytest_k8sha.results import load
+from pytest_k8sha.results.model import Result
 from pytest_k8sha.systems.vcluster import SYSTEM
 from pytest_k8sha.systems.vcluster.host_network import MANAGED_BY
 from pytest_k8sha.systems.vcluster.tenancy_models import ISOLATED

@@ -10,17 +10,17 @@ from typing import Any
 import pytest
 import yaml
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.failover import service_dns, service_reachability
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.tenancy import escape_pods
-from pytest_k8sha.suites.failover import service_dns, service_reachability
+from pytest_k8sha.experiments import tenant_pods as escape_pods
+from pytest_k8sha.experiments.federation.plan import Plan
 from tests import detection
 from tests.integration.helpers import name_server
 from tests.kind import kind_clusters

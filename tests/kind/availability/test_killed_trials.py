@@ -10,14 +10,14 @@ from pathlib import Path
 
 import pytest
 
+from pytest_k8sha.checks.mutants import Change, Mutant
 from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.chaos import lock
-from pytest_k8sha.faults.probes.cluster_health import state_recorder
-from pytest_k8sha.rules.mutants import Change, Mutant
-from pytest_k8sha.systems.kind.engine import Engine
+from pytest_k8sha.experiments.faults import lock
+from pytest_k8sha.experiments.probes.cluster_health import state_recorder
 from tests.kind import csi_rig, kind_clusters, serving_rig
 from tests.kind.beside_rig import renamed
 from tests.kind.kind_clusters import ROOT, Images
@@ -25,7 +25,7 @@ from tests.kind.serving_stage import Stage
 
 HEAD = """
 import sys
-from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.run import RunFolder
 from pytest_k8sha.clusters.providers.base import ClusterState
@@ -39,7 +39,7 @@ cluster = Cluster(ClusterState.load(settings.fleets / "east"), Registry().get("k
 """
 
 WEBHOOK = f"""{HEAD}
-from pytest_k8sha.suites.availability.control_plane import admission
+from pytest_k8sha.checks.availability.control_plane import admission
 from tests.kind.serving_stage import THRESHOLDS
 judge = Judge()
 admission.lose_replica(cluster, judge, THRESHOLDS["webhook"], [space])
@@ -47,8 +47,8 @@ print([f"{{f.subject}}: {{f.seen}}" for f in judge.findings])
 """
 
 IMAGE = f"""{HEAD}
-from pytest_k8sha.suites.availability.disruptions import rolling_update
-from pytest_k8sha.rules.workloads.inventory import read
+from pytest_k8sha.checks.availability.disruptions import rolling_update
+from pytest_k8sha.models.workloads.inventory import read
 from tests.kind.serving_stage import THRESHOLDS
 judge = Judge()
 rolling_update.roll_out_unpullable_image(cluster, judge, read(cluster, [space]), THRESHOLDS["image"])
@@ -56,7 +56,7 @@ print([f"{{f.subject}}: {{f.seen}}" for f in judge.findings])
 """
 
 SNAPSHOT = f"""{HEAD}
-from pytest_k8sha.disaster_recovery.backup.plan import VolumePlan
+from pytest_k8sha.experiments.backups.plan import VolumePlan
 from pytest_k8sha.systems.csi_snapshots import trial_restore
 trial_restore.attempt(cluster, VolumePlan(namespace=space, claim="photos-killed"))
 """

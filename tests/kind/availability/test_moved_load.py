@@ -19,7 +19,7 @@ from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.reports import load
+from pytest_k8sha.results import load
 from pytest_k8sha.whatif.load.prediction import Prediction
 from pytest_k8sha.whatif.outcomes import Scenario, ScenarioOutcome
 from pytest_k8sha.whatif.replicas import Source

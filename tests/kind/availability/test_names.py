@@ -6,13 +6,13 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.availability.networking import cluster_dns
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.faults.probes import traffic_thresholds
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability.networking import cluster_dns
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.probes import traffic_thresholds
 from tests import detection
 from tests.kind.name_servers import set_up
 from tests.kind.serving_rig import format_findings, verdict

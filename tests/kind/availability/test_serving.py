@@ -7,12 +7,12 @@ from functools import cache
 
 import pytest
 
+from pytest_k8sha.core.catalogue.declaration import Catalogue
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.faults.probes.traffic import Traffic
-from pytest_k8sha.rules.catalogue import Catalogue
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads.model import Workload
-from pytest_k8sha.rules.workloads.networking.service_frontends import ServiceFrontend
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.probes.traffic import Traffic
+from pytest_k8sha.models.routes.service_frontends import ServiceFrontend
+from pytest_k8sha.models.workloads.model import Workload
 from tests import detection
 from tests.kind import serving_rig, serving_stage
 from tests.kind.kind_clusters import Images

@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 import yaml
 
+from pytest_k8sha.checks.restore.coverage.checks import check_coverage
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core import clock
@@ -21,11 +22,10 @@ from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.runtime import processes
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import THEN_BACK_UP
-from pytest_k8sha.disaster_recovery.backup.plan import RestorePlan
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.restore.coverage import check_coverage
+from pytest_k8sha.experiments.backups.plan import RestorePlan
+from pytest_k8sha.models.backups.tools import THEN_BACK_UP
 from tests.kind.kind_clusters import Images
 
 UPLOAD = "aws s3 sync /data s3://dumps/orders"

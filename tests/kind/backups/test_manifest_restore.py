@@ -10,7 +10,7 @@ import pytest
 from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.backup.manifests import backup, restore, selection, verification
+from pytest_k8sha.experiments.backups.manifests import backup, restore, selection, verification
 from tests import restore_objects as objects
 from tests.integration.helpers.commands import Home
 from tests.integration.helpers.user_lab import make

@@ -12,19 +12,20 @@ from pathlib import Path
 
 import pytest
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.mutants import Mutant
+from pytest_k8sha.checks.restore import backup_cronjobs
+from pytest_k8sha.checks.restore.databases import dumps
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.conditions import finished_condition
 from pytest_k8sha.core.model import LABEL_EXPIRES, LABEL_OWNER, LABEL_RUN, nonce
 from pytest_k8sha.core.runtime import processes
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
-from pytest_k8sha.disaster_recovery.databases.database import await_primary, primary_of
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.suites.restore import backup_cronjobs, dumps
+from pytest_k8sha.experiments.backups.plan import ApplicationPlan
+from pytest_k8sha.experiments.databases.database import await_primary, primary_of
 from pytest_k8sha.systems.postgres import SYSTEM as POSTGRES_SYSTEM
 from pytest_k8sha.systems.postgres.database import Postgres
 from tests import detection
@@ -57,8 +58,8 @@ BUSY = (
 DRIVER = """
 import json, sys
 from pathlib import Path
-from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
-from pytest_k8sha.suites.restore import dumps
+from pytest_k8sha.experiments.backups.plan import ApplicationPlan
+from pytest_k8sha.checks.restore import dumps
 from tests.kind import kind_clusters
 
 with kind_clusters.fleet(Path(sys.argv[1]), sys.argv[2]) as fleet:

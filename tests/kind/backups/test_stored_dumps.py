@@ -13,6 +13,9 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.mutants import Mutant
+from pytest_k8sha.checks.restore.databases import scratch_pod
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.streaming.execute import ExecResult, execute
@@ -20,13 +23,10 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import Verdict, nonce
-from pytest_k8sha.disaster_recovery.backup.databases import scratch_pod
-from pytest_k8sha.disaster_recovery.backup.helper_pod import HOME
-from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
-from pytest_k8sha.disaster_recovery.databases import operators
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Mutant
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.backups.helper_pod import HOME
+from pytest_k8sha.experiments.backups.plan import ApplicationPlan
+from pytest_k8sha.experiments.databases import operators
 from pytest_k8sha.systems.postgres import SYSTEM
 from pytest_k8sha.systems.postgres.database import PostgresDatabase
 from pytest_k8sha.systems.postgres.psql import Psql

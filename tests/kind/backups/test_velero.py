@@ -11,18 +11,18 @@ from typing import Any
 import pytest
 import yaml
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.streaming.execute import execute
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.systems.kind.engine import Engine
 from pytest_k8sha.systems.velero import SYSTEM as VELERO_SYSTEM
 from pytest_k8sha.systems.velero import server
 from pytest_k8sha.systems.velero.archive import API
@@ -49,8 +49,8 @@ until [ $(($(date +%s) - $(stat -c %Z /wine/year))) -gt 2 ]; do sleep 1; done
 DRIVER = """
 import sys
 from pathlib import Path
-from pytest_k8sha.disaster_recovery.backup import plan
-from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.experiments.backups import plan
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.systems.velero import archive, trial_restore
 from tests.kind import kind_clusters
 

@@ -7,8 +7,8 @@ import sys
 from pathlib import Path
 
 from pytest_k8sha import Cluster
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.core.runtime import processes
-from pytest_k8sha.systems.kind.engine import Engine
 from tests.integration.helpers import velero_rig
 from tests.kind import kind_clusters
 from tests.kind.data.velero_backups import guestbook

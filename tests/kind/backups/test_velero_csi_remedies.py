@@ -8,16 +8,16 @@ from pathlib import Path
 import pytest
 import yaml
 
+from pytest_k8sha.checks.restore.coverage.checks import check_coverage
 from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Verdict, nonce
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.backup.plan import RestorePlan
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.restore.coverage import check_coverage
+from pytest_k8sha.experiments.backups.plan import RestorePlan
 from pytest_k8sha.systems.csi_snapshots import snapshots
-from pytest_k8sha.systems.kind.engine import Engine
 from pytest_k8sha.systems.velero.archive import API, ENDED
 from pytest_k8sha.systems.velero.volume_methods import SNAPSHOT_CLASS
 from tests.kind import csi_rig

@@ -13,9 +13,9 @@ from typing import Any
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube.streaming.execute import execute
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.systems.kind.engine import Engine
 
 NAMESPACE = "chaos-mesh"
 DAEMON = "chaos-daemon"

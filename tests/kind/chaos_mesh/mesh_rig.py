@@ -14,17 +14,17 @@ import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.base import ClusterState
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.model import Impact, Run
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.chaos.engines.registry import engine_for
-from pytest_k8sha.faults.chaos.experiment import Experiment
-from pytest_k8sha.faults.chaos.manifests import spec_from_manifest as as_order
-from pytest_k8sha.faults.chaos.spec import ExperimentSpec
-from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION
-from pytest_k8sha.systems.kind.engine import Engine
+from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import API_VERSION
+from pytest_k8sha.experiments.faults.engines.registry import engine_for
+from pytest_k8sha.experiments.faults.experiment import Experiment
+from pytest_k8sha.experiments.faults.manifests import spec_from_manifest as as_order
+from pytest_k8sha.experiments.faults.spec import ExperimentSpec
 from tests.kind import kind_clusters, serving_rig
 from tests.kind.chaos_mesh import mesh_daemon
 from tests.kind.kind_clusters import ROOT, Images

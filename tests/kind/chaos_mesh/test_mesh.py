@@ -13,17 +13,17 @@ from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.errors import FileProblems, Inconclusive
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.chaos import files
-from pytest_k8sha.faults.chaos.engine import Observation, Plan
-from pytest_k8sha.faults.chaos.experiment import Aborted
-from pytest_k8sha.faults.chaos.manifests import spec_from_manifest as as_order
-from pytest_k8sha.faults.chaos.preflight import Refused
-from pytest_k8sha.systems.chaos_mesh import controller_lease
-from pytest_k8sha.systems.chaos_mesh import manifest as manifests
-from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION
-from pytest_k8sha.systems.chaos_mesh.engine import ChaosMesh
-from pytest_k8sha.systems.chaos_mesh.forced_recovery import started
-from pytest_k8sha.systems.chaos_mesh.status import Status
+from pytest_k8sha.experiments.faults import files
+from pytest_k8sha.experiments.faults.chaos_mesh import controller_lease
+from pytest_k8sha.experiments.faults.chaos_mesh import manifest as manifests
+from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import API_VERSION
+from pytest_k8sha.experiments.faults.chaos_mesh.engine import ChaosMesh
+from pytest_k8sha.experiments.faults.chaos_mesh.forced_recovery import started
+from pytest_k8sha.experiments.faults.chaos_mesh.status import Status
+from pytest_k8sha.experiments.faults.engine import Observation, Plan
+from pytest_k8sha.experiments.faults.experiment import Aborted
+from pytest_k8sha.experiments.faults.manifests import spec_from_manifest as as_order
+from pytest_k8sha.experiments.faults.preflight import Refused
 from tests.kind.chaos_mesh import mesh_rig
 from tests.kind.chaos_mesh.mesh_rig import Stage, chaos
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from pytest_k8sha.clusters.providers.kind.command import Kind
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.reports import load
-from pytest_k8sha.systems.kind.command import Kind
+from pytest_k8sha.results import load
 from pytest_k8sha.systems.postgres import SYSTEM
 from tests.integration.helpers.commands import Home
 from tests.kind import stateful_rig

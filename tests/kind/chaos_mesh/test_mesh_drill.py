@@ -6,7 +6,7 @@ from pathlib import Path
 
 import yaml
 
-from pytest_k8sha.disaster_recovery.continuity import drill_record
+from pytest_k8sha.drills.continuity import drill_record
 from tests.drill_files import drill_file
 from tests.integration.helpers.commands import Home
 from tests.kind.chaos_mesh.mesh_rig import Stage, chaos

@@ -16,14 +16,14 @@ import yaml
 from pytest_k8sha.core.errors import ApiError, K8shaError, NotEvaluated, UsageError
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.chaos.engine import Observation, Plan
-from pytest_k8sha.faults.chaos.lint.linter import Linter
-from pytest_k8sha.faults.chaos.manifests import spec_from_manifest as as_order
-from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION
-from pytest_k8sha.systems.chaos_mesh.engine import ChaosMesh
-from pytest_k8sha.systems.chaos_mesh.lint import schemas
-from pytest_k8sha.systems.chaos_mesh.lint.schemas import Shape
-from pytest_k8sha.systems.chaos_mesh.manifest import MeshObject
+from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import API_VERSION
+from pytest_k8sha.experiments.faults.chaos_mesh.engine import ChaosMesh
+from pytest_k8sha.experiments.faults.chaos_mesh.manifest import MeshObject
+from pytest_k8sha.experiments.faults.engine import Observation, Plan
+from pytest_k8sha.experiments.faults.manifests import spec_from_manifest as as_order
+from pytest_k8sha.lint.chaos.chaos_mesh import schemas
+from pytest_k8sha.lint.chaos.chaos_mesh.schemas import Shape
+from pytest_k8sha.lint.chaos.linter import Linter
 from tests.kind.chaos_mesh import mesh_daemon
 from tests.kind.chaos_mesh.mesh_rig import Stage, chaos
 

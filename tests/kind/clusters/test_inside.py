@@ -16,7 +16,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.probes.sample import RequestOutcome
+from pytest_k8sha.experiments.probes.sample import RequestOutcome
 from tests.kind import kind_clusters
 from tests.kind.kind_clusters import Images
 

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.core.errors import ImpactRefused, NotEvaluated, UsageError
 from pytest_k8sha.core.model import Impact
-from pytest_k8sha.systems.kind.engine import Engine
 from tests.kind import kind_clusters
 
 

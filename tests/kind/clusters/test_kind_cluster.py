@@ -5,12 +5,12 @@ from __future__ import annotations
 from pathlib import Path
 
 from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.kind.engine import Engine
+from pytest_k8sha.clusters.providers.kind.provider import MARK_FILE, KindProvider
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.systems.kind.engine import Engine
-from pytest_k8sha.systems.kind.provider import MARK_FILE, KindProvider
 from tests.kind import kind_clusters
 from tests.kind.kind_clusters import Images
 

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 import pytest
 
 from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.tenancy.failure_state import diagnostics
+from pytest_k8sha.models.diagnosis.failure_state import diagnostics
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

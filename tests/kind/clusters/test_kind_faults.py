@@ -9,16 +9,16 @@ from types import SimpleNamespace
 
 import pytest
 
+from pytest_k8sha.checks.tenancy.network_isolation.network import cross_tenant, same_tenant
+from pytest_k8sha.checks.tenancy.network_isolation.survey import survey
 from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.errors import NotEvaluated, RequestError, UsageError, WaitTimeout
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import Route
-from pytest_k8sha.rules.tenancy.template import establish
-from pytest_k8sha.suites.tenancy.network_isolation.network import cross_tenant, same_tenant
-from pytest_k8sha.suites.tenancy.network_isolation.survey import survey
+from pytest_k8sha.models.network.connectivity_matrix import Route
+from pytest_k8sha.models.tenants.template import establish
 from tests.kind import kind_clusters
 from tests.kind.kind_clusters import Elsewhere
 

@@ -7,10 +7,10 @@ from collections.abc import Iterator
 import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.kind.engine import Engine
+from pytest_k8sha.clusters.providers.kind.provider import KindProvider
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.systems.kind.engine import Engine
-from pytest_k8sha.systems.kind.provider import KindProvider
 from tests.kind import kind_clusters
 from tests.kind.kind_clusters import Images
 

@@ -9,11 +9,11 @@ from typing import Any
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
-from pytest_k8sha.faults.probes.data_loss.stores import FileStore
-from pytest_k8sha.faults.probes.data_loss.writer import LedgerWriter
-from pytest_k8sha.faults.probes.data_loss.writes import WriteOutcome
-from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.experiments.probes.interval import Interval
+from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
+from pytest_k8sha.experiments.writes.data_loss.stores import FileStore
+from pytest_k8sha.experiments.writes.data_loss.writer import LedgerWriter
+from pytest_k8sha.experiments.writes.data_loss.writes import WriteOutcome
 from tests.kind.kind_clusters import Images
 
 PLACES = {"volume": "/kept/ledger", "container": "/ledger"}

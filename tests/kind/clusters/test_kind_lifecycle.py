@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.systems.kind.engine import Engine
 from tests.kind import kind_clusters
 from tests.kind.kind_clusters import Images, recovered, said
 

@@ -13,11 +13,11 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ProgramFailed, WaitFailed, WaitTimeout
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.runtime import processes
-from pytest_k8sha.systems.kind.engine import Engine
 from tests.child import LIGHT
 from tests.kind import kind_clusters
 from tests.kind.kind_clusters import Images

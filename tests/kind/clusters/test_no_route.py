@@ -6,19 +6,19 @@ from dataclasses import replace
 
 import pytest
 
-from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.probes.availability import availability
-from pytest_k8sha.faults.probes.traffic import Traffic
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads.networking import service_frontends
-from pytest_k8sha.suites.availability.disruptions import pod_loss
-from pytest_k8sha.suites.availability.networking import (
+from pytest_k8sha.checks.availability.disruptions import pod_loss
+from pytest_k8sha.checks.availability.networking import (
     cluster_dns,
     ingress_controllers,
     node_network_agents,
 )
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.experiments.probes.availability import availability
+from pytest_k8sha.experiments.probes.traffic import Traffic
+from pytest_k8sha.models.routes import service_frontends
 from tests.kind import serving_rig
 from tests.kind.serving_rig import format_findings, verdict
 from tests.kind.serving_stage import THRESHOLDS

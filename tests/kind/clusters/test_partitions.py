@@ -6,9 +6,9 @@ import pytest
 
 from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.core.errors import K8shaError
-from pytest_k8sha.faults.chaos.engines.registry import engine_for
-from pytest_k8sha.faults.chaos.experiment import Experiment
-from pytest_k8sha.faults.chaos.spec import experiment_spec
+from pytest_k8sha.experiments.faults.engines.registry import engine_for
+from pytest_k8sha.experiments.faults.experiment import Experiment
+from pytest_k8sha.experiments.faults.spec import experiment_spec
 from tests.kind import kind_clusters
 
 API = "10.96.0.1:443"

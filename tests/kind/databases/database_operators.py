@@ -16,9 +16,9 @@ import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.core.kubernetes.objects import name_of
-from pytest_k8sha.rules.workloads.cluster_nodes.node_roles import is_control_plane
-from pytest_k8sha.systems.kind.engine import Engine
+from pytest_k8sha.models.nodes.node_roles import is_control_plane
 from tests import third_party
 from tests.kind.databases import database_trials
 from tests.kind.program_images import debian

@@ -12,6 +12,12 @@ from pathlib import Path
 
 import pytest
 
+from pytest_k8sha.checks.availability.stateful import (
+    database_leader_loss,
+    database_replicas,
+    database_replication,
+)
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core import clock
@@ -19,19 +25,13 @@ from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.runtime import processes
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.databases import operators
-from pytest_k8sha.disaster_recovery.databases.failover_verdict import TABLE
-from pytest_k8sha.disaster_recovery.databases.named import NamedDatabase
-from pytest_k8sha.disaster_recovery.databases.operators import Database
-from pytest_k8sha.faults.probes import traffic_thresholds
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.suites.availability.stateful import (
-    database_leader_loss,
-    database_replicas,
-    database_replication,
-)
+from pytest_k8sha.experiments.databases import operators
+from pytest_k8sha.experiments.databases.failover_verdict import TABLE
+from pytest_k8sha.experiments.databases.named import NamedDatabase
+from pytest_k8sha.experiments.databases.operators import Database
+from pytest_k8sha.experiments.probes import traffic_thresholds
 from tests import porcupine
 from tests.kind import kind_clusters, serving_rig
 

@@ -16,17 +16,18 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Any
 
+from pytest_k8sha.checks.restore import backup_cronjobs
+from pytest_k8sha.checks.restore.databases import stored_dumps
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.conditions import finished_condition
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
-from pytest_k8sha.disaster_recovery.databases.named import NamedDatabase
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.restore import backup_cronjobs, stored_dumps
+from pytest_k8sha.experiments.backups.plan import ApplicationPlan
+from pytest_k8sha.experiments.databases.named import NamedDatabase
 from tests.kind.databases.database_trials import figure
 
 PROVABLE_AFTER = stored_dumps.MARGIN + 2

@@ -10,24 +10,24 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.availability.stateful import database_leader_loss
+from pytest_k8sha.checks.mutants import Mutant
+from pytest_k8sha.checks.restore.coverage.checks import check_coverage
+from pytest_k8sha.checks.restore.coverage.recovery_points import TABLE as RECOVERY_POINTS
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.kubernetes.well_known_labels import CONTROL_PLANE
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.backup.coverage.recovery_points import TABLE as RECOVERY_POINTS
-from pytest_k8sha.disaster_recovery.backup.plan import RestorePlan
-from pytest_k8sha.disaster_recovery.databases import faults
-from pytest_k8sha.disaster_recovery.databases.failover_verdict import TABLE
-from pytest_k8sha.disaster_recovery.databases.operators import primary_of
-from pytest_k8sha.faults.probes import traffic_thresholds
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.suites.availability.stateful import database_leader_loss
-from pytest_k8sha.suites.restore.coverage import check_coverage
+from pytest_k8sha.experiments.backups.plan import RestorePlan
+from pytest_k8sha.experiments.databases import faults
+from pytest_k8sha.experiments.databases.failover_verdict import TABLE
+from pytest_k8sha.experiments.databases.operators import primary_of
+from pytest_k8sha.experiments.probes import traffic_thresholds
 from pytest_k8sha.systems.cloudnativepg import SYSTEM
 from pytest_k8sha.systems.cloudnativepg.checks import GROUP, check_backups
 from tests import third_party

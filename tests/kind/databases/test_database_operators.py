@@ -13,18 +13,18 @@ from pathlib import Path
 
 import pytest
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
 from pytest_k8sha.core.registry import System
 from pytest_k8sha.core.wait import eventually, parallel_map
-from pytest_k8sha.disaster_recovery.databases import operators
-from pytest_k8sha.disaster_recovery.databases.endpoints import endpoints_of
-from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
-from pytest_k8sha.disaster_recovery.databases.services import await_write_services
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.mutants import Mutant
+from pytest_k8sha.experiments.databases import operators
+from pytest_k8sha.experiments.databases.endpoints import endpoints_of
+from pytest_k8sha.experiments.databases.pod_database import PodDatabase
+from pytest_k8sha.experiments.databases.services import await_write_services
 from pytest_k8sha.systems import redis, zalando_postgres
 from pytest_k8sha.systems.redis.database import RedisDatabase
 from tests.kind import serving_rig, stateful_rig

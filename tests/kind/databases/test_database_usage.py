@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.kind.engine import Engine
+from pytest_k8sha.clusters.providers.kind.partitions import CHAIN
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.databases.operators import await_primary
-from pytest_k8sha.systems.kind.engine import Engine
-from pytest_k8sha.systems.kind.partitions import CHAIN
+from pytest_k8sha.experiments.databases.operators import await_primary
 from pytest_k8sha.systems.postgres import SYSTEM
 from tests.integration.helpers import commands
 from tests.integration.helpers.commands import Home

@@ -12,25 +12,22 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.checks.availability.stateful import database_replication
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
-from pytest_k8sha.disaster_recovery.databases import operators
-from pytest_k8sha.disaster_recovery.databases.engine import Login
-from pytest_k8sha.disaster_recovery.databases.pod_database import (
-    PodDatabase,
-    drop_journalled_tables,
-)
-from pytest_k8sha.faults.probes.data_loss.stores import SqlRefused
-from pytest_k8sha.faults.probes.data_loss.writes import Record
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.suites.availability.stateful import database_replication
+from pytest_k8sha.experiments.backups.plan import ApplicationPlan
+from pytest_k8sha.experiments.databases import operators
+from pytest_k8sha.experiments.databases.engine import Login
+from pytest_k8sha.experiments.databases.pod_database import PodDatabase, drop_journalled_tables
+from pytest_k8sha.experiments.writes.data_loss.stores import SqlRefused
+from pytest_k8sha.experiments.writes.data_loss.writes import Record
 from pytest_k8sha.systems.mongodb.session import SHARD_ROLES, MongoSession
 from tests import detection
 from tests.kind import kind_drills, serving_rig

@@ -9,22 +9,19 @@ from dataclasses import replace
 
 import pytest
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.availability.stateful import database_replication
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
-from pytest_k8sha.disaster_recovery.databases.engine import Login, Server
-from pytest_k8sha.disaster_recovery.databases.operators import await_primary
-from pytest_k8sha.disaster_recovery.databases.pod_database import (
-    PodDatabase,
-    drop_journalled_tables,
-)
-from pytest_k8sha.faults.probes.data_loss.stores import SqlRefused
-from pytest_k8sha.faults.probes.data_loss.writes import Record
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.suites.availability.stateful import database_replication
+from pytest_k8sha.experiments.backups.plan import ApplicationPlan
+from pytest_k8sha.experiments.databases.engine import Login, Server
+from pytest_k8sha.experiments.databases.operators import await_primary
+from pytest_k8sha.experiments.databases.pod_database import PodDatabase, drop_journalled_tables
+from pytest_k8sha.experiments.writes.data_loss.stores import SqlRefused
+from pytest_k8sha.experiments.writes.data_loss.writes import Record
 from pytest_k8sha.systems.mysql import SYSTEM
 from pytest_k8sha.systems.mysql.client import CONNECT, MysqlClient
 from tests import detection

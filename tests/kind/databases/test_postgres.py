@@ -10,19 +10,19 @@ from functools import partial
 
 import pytest
 
+from pytest_k8sha.checks import undo_handlers
+from pytest_k8sha.checks.availability.stateful import database_replication
+from pytest_k8sha.checks.mutants import Mutant
+from pytest_k8sha.checks.restore.databases.dump_restore import DumpRestore
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpRestore
-from pytest_k8sha.disaster_recovery.databases.concurrent_writes import ConcurrentWrites
-from pytest_k8sha.disaster_recovery.databases.engine import Login
-from pytest_k8sha.disaster_recovery.databases.operators import primary_of
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.suites import undo_handlers
-from pytest_k8sha.suites.availability.stateful import database_replication
+from pytest_k8sha.experiments.databases.concurrent_writes import ConcurrentWrites
+from pytest_k8sha.experiments.databases.engine import Login
+from pytest_k8sha.experiments.databases.operators import primary_of
 from pytest_k8sha.systems.postgres import SYSTEM
 from pytest_k8sha.systems.postgres.database import Postgres, PostgresDatabase
 from tests import detection

@@ -10,21 +10,20 @@ from pathlib import Path
 
 import pytest
 
+from pytest_k8sha.checks import mutants, undo_handlers
+from pytest_k8sha.checks.availability.stateful import database_replication
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.certs import Authority
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.runtime import processes
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
-from pytest_k8sha.disaster_recovery.databases import operators
-from pytest_k8sha.disaster_recovery.databases.engine import Login
-from pytest_k8sha.disaster_recovery.databases.operators import Database, await_primary
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.suites import undo_handlers
-from pytest_k8sha.suites.availability.stateful import database_replication
+from pytest_k8sha.experiments.backups.plan import ApplicationPlan
+from pytest_k8sha.experiments.databases import operators
+from pytest_k8sha.experiments.databases.engine import Login
+from pytest_k8sha.experiments.databases.operators import Database, await_primary
 from pytest_k8sha.systems.redis import SYSTEM
 from pytest_k8sha.systems.redis.database import RedisDatabase
 from tests import detection

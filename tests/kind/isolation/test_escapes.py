@@ -11,20 +11,11 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.core.errors import K8shaError, NotEvaluated
-from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.catalogue import Catalogue
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.rules.tenancy import escape_pods
-from pytest_k8sha.rules.tenancy.tenant import Tenant
-from pytest_k8sha.suites.tenancy.admission import placement
-from pytest_k8sha.suites.tenancy.fair_share import noise, preempt
-from pytest_k8sha.suites.tenancy.pod_isolation import (
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.mutants import Mutant
+from pytest_k8sha.checks.tenancy.admission import placement
+from pytest_k8sha.checks.tenancy.fair_share import noise, preempt
+from pytest_k8sha.checks.tenancy.pod_isolation import (
     images,
     kubelet,
     mounts,
@@ -33,7 +24,16 @@ from pytest_k8sha.suites.tenancy.pod_isolation import (
     token,
     volumes,
 )
-from pytest_k8sha.systems.kind.engine import Engine
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.kind.engine import Engine
+from pytest_k8sha.core.catalogue.declaration import Catalogue
+from pytest_k8sha.core.errors import K8shaError, NotEvaluated
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.experiments import tenant_pods as escape_pods
+from pytest_k8sha.models.tenants.tenant import Tenant
 from tests import detection
 from tests.kind import escape_tenants
 from tests.kind.escape_tenants import Workshop

@@ -9,7 +9,7 @@ import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.rules.tenancy.network.probing.probe_pods import Site, prepare
+from pytest_k8sha.experiments.connections.probing.probe_pods import Site, prepare
 from tests.kind.kind_clusters import Images
 
 

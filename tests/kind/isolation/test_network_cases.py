@@ -6,16 +6,13 @@ from collections.abc import Iterator
 
 import pytest
 
+from pytest_k8sha.checks.tenancy.network_isolation.cases import PolicyTestBed
+from pytest_k8sha.checks.tenancy.network_isolation.convergence import stopwatch
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.rules.tenancy.network.probing.agnhost import Agent
-from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
-    ConnectionOutcome,
-    Expected,
-)
-from pytest_k8sha.rules.tenancy.network.probing.probe_pods import CONTROL
-from pytest_k8sha.suites.tenancy.network_isolation.cases import PolicyTestBed
-from pytest_k8sha.suites.tenancy.network_isolation.convergence import stopwatch
+from pytest_k8sha.experiments.connections.probing.agnhost import Agent
+from pytest_k8sha.experiments.connections.probing.probe_pods import CONTROL
+from pytest_k8sha.models.network.connectivity_matrix import ConnectionOutcome, Expected
 
 CASES = sorted(bundled("fixtures", "network").glob("*.yaml"))
 

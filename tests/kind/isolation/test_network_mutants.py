@@ -9,33 +9,28 @@ from pathlib import Path
 import pytest
 import yaml
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.mutants import Mutant
+from pytest_k8sha.checks.tenancy.network_isolation.network import CHECKS
+from pytest_k8sha.checks.tenancy.network_isolation.pod_startup_window import (
+    judge_alone,
+    judge_window,
+)
+from pytest_k8sha.checks.tenancy.network_isolation.survey import METADATA, ROUTES, clear, survey
+from pytest_k8sha.checks.tenancy.network_isolation.timing import judge_times
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.catalogue.declaration import Catalogue
 from pytest_k8sha.core.kubernetes.patches import merge
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.catalogue import Catalogue
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import Route
-from pytest_k8sha.rules.tenancy.network.probing.probe_pods import usable_nodes
-from pytest_k8sha.rules.tenancy.template import establish
-from pytest_k8sha.rules.tenancy.tenant import Tenant
-from pytest_k8sha.suites.tenancy.network_isolation.network import CHECKS
-from pytest_k8sha.suites.tenancy.network_isolation.pod_startup_window import (
-    judge_alone,
-    judge_window,
-)
-from pytest_k8sha.suites.tenancy.network_isolation.survey import (
-    METADATA,
-    ROUTES,
-    clear,
-    survey,
-)
-from pytest_k8sha.suites.tenancy.network_isolation.timing import judge_times
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.connections.probing.probe_pods import usable_nodes
+from pytest_k8sha.models.network.connectivity_matrix import Route
+from pytest_k8sha.models.tenants.template import establish
+from pytest_k8sha.models.tenants.tenant import Tenant
 from tests import detection
 from tests.kind import kind_clusters
 from tests.matrix import Matrix

@@ -9,19 +9,19 @@ from typing import Any
 import pytest
 import yaml
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.tenancy.network_isolation.probed_connections import judge_probed
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.clock import epoch
 from pytest_k8sha.core.errors import ImpactRefused, NotEvaluated
 from pytest_k8sha.core.model import Impact, Run, Verdict
 from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.tenancy.models.existing import ExistingModel
-from pytest_k8sha.rules.tenancy.network.probing import probe_pods
-from pytest_k8sha.rules.tenancy.tenant import Tenant
-from pytest_k8sha.suites.tenancy.network_isolation.probed_connections import judge_probed
+from pytest_k8sha.experiments.connections.probing import probe_pods
+from pytest_k8sha.models.tenants.tenancy_models.existing import ExistingModel
+from pytest_k8sha.models.tenants.tenant import Tenant
 from tests import detection
 from tests.matrix import Matrix
 

@@ -6,9 +6,9 @@ import os
 import sys
 from pathlib import Path
 
+from pytest_k8sha.core.catalogue.declaration import Catalogue
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety import hash_chain
-from pytest_k8sha.rules.catalogue import Catalogue
 from tests.kind import kind_clusters
 from tests.kind.kind_clusters import ROOT, Images
 

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 import pytest
 import yaml
 
-from pytest_k8sha.systems.kind.engine import Engine
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from tests.kind.example_project import DEV, Team, team_in
 from tests.kind.kind_clusters import ROOT, Images
 

@@ -15,9 +15,9 @@ from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.systems.kind.engine import Engine
 from tests.integration.helpers import s3
 from tests.kind import kind_clusters
 from tests.webhook import webhook

@@ -10,7 +10,7 @@ import yaml
 
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.disaster_recovery.databases.failover_verdict import TABLE
+from pytest_k8sha.experiments.databases.failover_verdict import TABLE
 from pytest_k8sha.systems.postgres import SYSTEM
 from tests.kind.example_project import DEV, team_in
 

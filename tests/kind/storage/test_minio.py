@@ -9,16 +9,16 @@ from pathlib import Path
 
 import pytest
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.chaos.stopped_containers import SUFFIX
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Mutant
+from pytest_k8sha.experiments.faults.stopped_containers import SUFFIX
 from pytest_k8sha.systems.minio import SYSTEM, server_loss
 from pytest_k8sha.systems.minio.discovery import discover
 from tests import detection, minio_server

@@ -6,16 +6,16 @@ from collections.abc import Iterator
 
 import pytest
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.mutants import Mutant
+from pytest_k8sha.checks.restore import volumes
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.backup.plan import VolumePlan
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.suites.restore import volumes
+from pytest_k8sha.experiments.backups.plan import VolumePlan
 from tests import detection
 from tests.kind.beside_rig import renamed
 from tests.kind.kind_clusters import Images

@@ -10,19 +10,19 @@ from pathlib import Path
 import pytest
 import yaml
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.availability.stateful import volume_node_loss
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.chaos import out_of_service
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.suites.availability.stateful import volume_node_loss
-from pytest_k8sha.systems.kind.engine import Engine
+from pytest_k8sha.experiments.faults import out_of_service
 from tests import detection
 from tests.integration.helpers.commands import Home
 from tests.kind import shared_storage

@@ -6,18 +6,18 @@ from collections.abc import Iterator
 
 import pytest
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.mutants import Change, Mutant
 from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.backup.plan import VolumePlan
-from pytest_k8sha.faults.probes.cluster_health.control_plane import server_time
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.mutants import Change, Mutant
+from pytest_k8sha.experiments.backups.plan import VolumePlan
+from pytest_k8sha.experiments.probes.cluster_health.control_plane import server_time
 from pytest_k8sha.systems.csi_snapshots import SYSTEM as CSI_SNAPSHOTS_SYSTEM
 from pytest_k8sha.systems.csi_snapshots import snapshots as csi_snapshots
 from pytest_k8sha.systems.csi_snapshots import trial_restore as volume_snapshots
-from pytest_k8sha.systems.kind.engine import Engine
 from tests import detection
 from tests.kind import csi_rig
 from tests.kind.beside_rig import renamed

@@ -7,11 +7,11 @@ from tempfile import mkdtemp
 
 import pytest
 
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core import clock
-from pytest_k8sha.disaster_recovery.backup import plan
-from pytest_k8sha.disaster_recovery.backup.manifests import backup
-from pytest_k8sha.rules.mutants import Mutant
+from pytest_k8sha.experiments.backups import plan
+from pytest_k8sha.experiments.backups.manifests import backup
 from pytest_k8sha.systems import k8up, volsync
 from pytest_k8sha.systems.etcd import restore, snapshot
 from tests.integration.helpers import s3

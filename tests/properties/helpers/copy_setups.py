@@ -8,11 +8,11 @@ from tempfile import mkdtemp
 
 import yaml
 
+from pytest_k8sha.checks.mutants import Change, Mutant
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.kubernetes.versions import minor_of
 from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.core.safety.journal import Journal
-from pytest_k8sha.rules.mutants import Change, Mutant
 from pytest_k8sha.whatif.selection import WhatIf
 from tests.integration.helpers import metrics
 from tests.integration.whatif.helpers.source_objects import spread, workload

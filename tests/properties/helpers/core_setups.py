@@ -6,9 +6,9 @@ from pathlib import Path
 
 import yaml
 
+from pytest_k8sha.checks.mutants import Change
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.rules.mutants import Change
-from pytest_k8sha.rules.tenancy.models.registry import Models
+from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 from pytest_k8sha.systems import csi_snapshots, tenant_crd, velero
 from tests.integration.helpers import metrics
 from tests.integration.helpers.statuses import REBUILD_KINDS, schemaless_crd

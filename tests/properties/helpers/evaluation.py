@@ -16,13 +16,13 @@ from pytest_k8sha.clusters.kube.client import Client
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.model import Impact, Verdict
-from pytest_k8sha.disaster_recovery.backup import plan
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.backups import plan
+from pytest_k8sha.models.usage.history import UsageHistory
+from pytest_k8sha.models.workloads import inventory
 from pytest_k8sha.plugin.collection.requirements import _require_capabilities
 from pytest_k8sha.plugin.fixture_support import inline_checks
 from pytest_k8sha.plugin.options import Options
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.usage.history import UsageHistory
-from pytest_k8sha.rules.workloads import inventory
 from tests.conftest import skip_pauses
 from tests.properties.helpers.recording import Recording, Replay, Variation
 

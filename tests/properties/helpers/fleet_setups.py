@@ -11,13 +11,13 @@ from urllib.parse import urlsplit
 import pytest
 import yaml
 
+from pytest_k8sha.checks.failover import endpoints
+from pytest_k8sha.checks.failover.fleet import look
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.fleet import Fleet
 from pytest_k8sha.clusters.kube import kubeconfig, manifests
 from pytest_k8sha.core.kubernetes.objects import name_of
-from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
-from pytest_k8sha.suites.failover import endpoints
-from pytest_k8sha.suites.failover.fleet import look
+from pytest_k8sha.experiments.federation.plan import Plan
 from pytest_k8sha.systems import cilium, external_dns
 from tests.conftest import kept
 from tests.integration.helpers import name_server

@@ -5,10 +5,10 @@ from __future__ import annotations
 from pathlib import Path
 from tempfile import mkdtemp
 
+from pytest_k8sha.checks.failover.monitoring import Monitoring
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.disaster_recovery.monitoring import plan
-from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.suites.failover.monitoring import Monitoring
+from pytest_k8sha.experiments.monitoring import plan
 from pytest_k8sha.systems import prometheus
 from pytest_k8sha.systems.prometheus.client import Client
 from tests.integration.helpers.monitoring_rig import Programs

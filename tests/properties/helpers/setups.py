@@ -7,13 +7,13 @@ from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path
 
+from pytest_k8sha.checks import mutants
+from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.core.catalogue.check_index import bundled_checks
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.registry import systems
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.check_index import bundled_checks
-from pytest_k8sha.rules.mutants import Mutant
 
 FIXTURES = bundled("fixtures")
 READ_ONLY = {

@@ -10,10 +10,10 @@ from datetime import timedelta
 from pathlib import Path
 from tempfile import mkdtemp
 
+from pytest_k8sha.checks.mutants import Change, Mutant
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.objects import name_of
-from pytest_k8sha.disaster_recovery.backup.manifests import backup
-from pytest_k8sha.rules.mutants import Change, Mutant
+from pytest_k8sha.experiments.backups.manifests import backup
 from pytest_k8sha.systems.velero.archive import API
 from pytest_k8sha.systems.velero.backup_checks import SCHEDULE
 from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan

@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha.cli.results import recorded_run
-from pytest_k8sha.reports import threshold
-from pytest_k8sha.reports.exceptions import read
-from pytest_k8sha.reports.problems import problems
-from pytest_k8sha.rules.judge import CONTROL
+from pytest_k8sha.core.verdicts.judge import CONTROL
+from pytest_k8sha.results import threshold
+from pytest_k8sha.results.exceptions import read
+from pytest_k8sha.results.problems import problems
 from tests.unit.cli.test_problem_commands import ACCEPT, failure, finding, k8sha, write
-from tests.unit.reports.test_model import result
+from tests.unit.results.test_model import result
 
 
 @pytest.fixture(autouse=True)

@@ -14,6 +14,7 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
+from pytest_k8sha.checks.mutants import named_checks
 from pytest_k8sha.cli.app import COMMANDS, GROUPS, app
 from pytest_k8sha.cli.checks.check_selection import Selection
 from pytest_k8sha.cli.checks.pytest_process import INI, QUIET, command_line, exit_code
@@ -25,7 +26,6 @@ from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.hash_chain import Record
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.settings import Settings, bundled
-from pytest_k8sha.rules.mutants import named_checks
 from tests.beside import unreachable_url
 
 ROOT = Path(__file__).parents[3]

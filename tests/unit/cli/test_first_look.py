@@ -13,6 +13,7 @@ import pytest
 import yaml
 from click.testing import CliRunner, Result
 
+from pytest_k8sha.checks.failover import fleet
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.clusters.kube import kubeconfig
 from pytest_k8sha.clusters.kube.auth import credentials
@@ -20,12 +21,11 @@ from pytest_k8sha.clusters.providers.twin.gaps import gaps
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
-from pytest_k8sha.disaster_recovery.multicluster.cluster_status import ClusterStatus
-from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
-from pytest_k8sha.reports.not_checked import missing_rights
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.failover import fleet
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.failover.http_server import Request, Response, Server
+from pytest_k8sha.models.fleet.cluster_status import ClusterStatus
+from pytest_k8sha.models.fleet.overview import Overview
+from pytest_k8sha.results.not_checked import missing_rights
 from tests.beside import served
 
 NAME, RBAC = "k8sha-first-look", "rbac.authorization.k8s.io"

@@ -18,7 +18,7 @@ from pytest_k8sha.core.fix import Change, Fix
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.redact import MASK
-from pytest_k8sha.reports.fixes.fix_text import as_kustomize
+from pytest_k8sha.results.fixes.fix_text import as_kustomize
 from tests.unit.cli.test_problem_commands import failure, finding, k8sha, write
 from tests.unit.clusters.kube.test_changes import HELM, KUSTOMIZATION, RELEASE, TRACKING
 

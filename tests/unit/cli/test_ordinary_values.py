@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.unit.reports.evidence.command import k8sha
+from tests.unit.audits.command import k8sha
 
 DRILL = "scenario: A test.\npeople: {operator: Ann, witness: Ben, approver: Cem}\n"
 

@@ -15,8 +15,8 @@ from pytest_k8sha.cli.app import app
 from pytest_k8sha.core.fix import Change, Fix
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.hash_chain import Record
-from pytest_k8sha.reports.exceptions import read
-from tests.unit.reports.test_model import result
+from pytest_k8sha.results.exceptions import read
+from tests.unit.results.test_model import result
 
 CAUSE = "failed-app-rep-001"
 ACCEPT = ("--until=2999-01-01", "--reason=by design", "--owner=shop")

@@ -13,12 +13,13 @@ from rich.box import SIMPLE_HEAD
 from rich.console import Console
 from rich.table import Table
 
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.cli import catalog
 from pytest_k8sha.cli.app import app
+from pytest_k8sha.core.catalogue import index_file
 from pytest_k8sha.core.runtime import processes
-from pytest_k8sha.reports import screen
-from pytest_k8sha.rules import index_file, mutants
-from pytest_k8sha.rules.lint import reference
+from pytest_k8sha.lint import reference
+from pytest_k8sha.results import screen
 from tests import example_system
 
 RECORD = str(next((Path(__file__).parents[1] / "compat" / "stored").rglob("record.jsonl")))
@@ -63,13 +64,13 @@ def imported(program: str, *arguments: str) -> set[str]:
 )
 def test_a_command_imports_no_check_and_no_large_library(arguments: list[str]) -> None:
     modules = imported(PROGRAM, *arguments)
-    assert not modules & {*LARGE, "yaml", "jinja2", "pytest_k8sha.reports.comparison.compare"}
+    assert not modules & {*LARGE, "yaml", "jinja2", "pytest_k8sha.results.comparison.compare"}
     assert ("pytest_k8sha.systems" in modules) == (arguments[0] == "rbac")
 
 
 def test_the_page_and_the_summary_need_no_client_and_no_pydantic() -> None:
     program = (
-        "import sys, pathlib; from pytest_k8sha.reports import load, html, terminal; "
+        "import sys, pathlib; from pytest_k8sha.results import load, html, terminal; "
         "model = load([pathlib.Path(sys.argv[1])]); html.render(model); terminal.Overview(model).lines(); "
         "print(*sys.modules)"
     )

@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
+from pytest_k8sha.core.catalogue import check_index
+from pytest_k8sha.core.catalogue.declaration import Catalogue
+from pytest_k8sha.core.catalogue.system_checks import built_in_nodes
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.rules import check_index
-from pytest_k8sha.rules.catalogue import Catalogue
-from pytest_k8sha.rules.system_checks import built_in_nodes
 
 ENV = {**os.environ, "PYTHONPATH": str(Path(__file__).parents[3])}
 
@@ -27,7 +27,7 @@ class Count:
         rewritten = [name for name, module in sys.modules.items() if getattr(module, "__loader__", None) is hook]
         json.dump([len(session.items), list(sys.modules), rewritten], open("seen.json", "w"))
     def pytest_configure(self, config):
-        config.pluginmanager.rewrite_hook.mark_rewrite("pytest_k8sha.rules")  # as for an installed wheel
+        config.pluginmanager.rewrite_hook.mark_rewrite("pytest_k8sha.models")  # as for an installed wheel
 options = ["--co", "-qq", "-c", "pytest.ini", "--import-mode=importlib", "--ignore-glob=/*/test_scenarios.py"]
 pytest.main([*options, "-k=AVL-IMG-001", {str(bundled("suites"))!r}], [Count()])
 """
@@ -41,7 +41,7 @@ pytest.main([*options, "-k=AVL-IMG-001", {str(bundled("suites"))!r}], [Count()])
     }
     imported = sorted(with_checks.intersection(modules))
     assert imported == [check_index.function_of("AVL-IMG-001").partition(":")[0]]
-    assert not [name for name in rewritten if name.startswith("pytest_k8sha.rules")]
+    assert not [name for name in rewritten if name.startswith("pytest_k8sha.models")]
 
 
 def test_the_index_has_the_node_id_of_each_check():
@@ -69,16 +69,16 @@ def test_a_run_of_bundled_checks_imports_each_module_once(tmp_path):
         for line in done.stderr.splitlines()
         if line.startswith("import time")
     ]
-    assert [imported.count(name) for name in ("site", "pydantic", "pytest_k8sha.reports.html")] == [
+    assert [imported.count(name) for name in ("site", "pydantic", "pytest_k8sha.results.html")] == [
         1,
         1,
         1,
     ]
     unused = (
-        "rules.tenancy.models.existing",
-        "rules.tenancy.resource_usage.prices",
-        "systems.kind.provider",
-        "rules.workloads.model",
+        "models.tenants.tenancy_models.existing",
+        "models.tenants.resource_usage.prices",
+        "clusters.providers.kind.provider",
+        "models.workloads.model",
     )
     assert not {f"pytest_k8sha.{name}" for name in unused}.intersection(imported)
 

@@ -9,11 +9,11 @@ import pytest
 
 from pytest_k8sha.cli.checks.run_outcome import RunOutcome, last_whole
 from pytest_k8sha.core.safety.hash_chain import Record
-from pytest_k8sha.reports import load
-from pytest_k8sha.reports.exceptions import Rule
-from tests.unit.reports.test_exceptions import RULE
-from tests.unit.reports.test_findings import NEW, WEB, failed
-from tests.unit.reports.test_model import result
+from pytest_k8sha.results import load
+from pytest_k8sha.results.exceptions import Rule
+from tests.unit.results.test_exceptions import RULE
+from tests.unit.results.test_findings import NEW, WEB, failed
+from tests.unit.results.test_model import result
 
 PASSED = result("passed", "A")
 

@@ -6,10 +6,10 @@ import pytest
 
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.kube.discovery import Kind
-from pytest_k8sha.faults.probes.cluster_health import canary
-from pytest_k8sha.faults.probes.data_loss import volume_store
-from pytest_k8sha.rules.tenancy import escape_pods
-from pytest_k8sha.rules.tenancy.tenant import Tenant
+from pytest_k8sha.experiments import tenant_pods as escape_pods
+from pytest_k8sha.experiments.probes.cluster_health import canary
+from pytest_k8sha.experiments.writes.data_loss import volume_store
+from pytest_k8sha.models.tenants.tenant import Tenant
 
 CONSTRAINTS = Kind(
     "security.openshift.io",

@@ -10,6 +10,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from pytest_k8sha.checks.undo_handlers import WAYS
 from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.clusters.cleanup.recover import pending, recover
 from pytest_k8sha.clusters.cleanup.undo import OutOfClusterUndo, Undo
@@ -22,7 +23,6 @@ from pytest_k8sha.core.model import Run
 from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.settings import Settings
-from pytest_k8sha.suites.undo_handlers import WAYS
 from tests.beside import served, unreachable_url
 from tests.unit import kind_fakes
 

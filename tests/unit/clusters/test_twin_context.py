@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha import reports
+from pytest_k8sha import results as reports
 from pytest_k8sha.clusters.providers.twin import origin
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.plugin.collection.twin_checks import is_twin_context
-from tests.unit.disaster_recovery.multicluster.test_cluster_status import asked
+from tests.unit.models.fleet.test_cluster_status import asked
 
 
 @pytest.mark.parametrize("annotations", [{}, {origin.ANNOTATION: "{}"}])

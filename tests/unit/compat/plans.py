@@ -12,17 +12,17 @@ if TYPE_CHECKING:
 
 def readers() -> dict[str, Callable[[Path], Any]]:
     """How each file of `stored/plans` is read."""
+    from pytest_k8sha.checks import mutants
     from pytest_k8sha.clusters import spec
     from pytest_k8sha.clusters.providers.registry import Registry
-    from pytest_k8sha.disaster_recovery.backup import plan as restore
-    from pytest_k8sha.disaster_recovery.continuity import bia
-    from pytest_k8sha.disaster_recovery.failover import plan as failover
-    from pytest_k8sha.disaster_recovery.multicluster import federation
-    from pytest_k8sha.faults.chaos import files
-    from pytest_k8sha.rules import mutants
-    from pytest_k8sha.rules.tenancy.discovery import mapping
-    from pytest_k8sha.rules.tenancy.models.registry import Models
-    from pytest_k8sha.rules.tenancy.resource_usage import prices
+    from pytest_k8sha.experiments.backups import plan as restore
+    from pytest_k8sha.experiments.failover import plan as failover
+    from pytest_k8sha.experiments.faults import files
+    from pytest_k8sha.experiments.federation import plan as federation
+    from pytest_k8sha.models.impact_analysis import bia
+    from pytest_k8sha.models.tenants.discovery import mapping
+    from pytest_k8sha.models.tenants.resource_usage import prices
+    from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 
     return {
         "fleet.yaml": lambda path: spec.from_file(path, Registry(), Models()),

@@ -48,7 +48,9 @@ def interfaces(checkout, surface):
     )
     hooks = vars(import_module("pytest_k8sha.plugin.hookspecs"))
     checks = (
-        import_module("pytest_k8sha.rules.catalogue").Catalogue.of([checkout / "suites"]).checks
+        import_module("pytest_k8sha.core.catalogue.declaration")
+        .Catalogue.of([checkout / "suites"])
+        .checks
     )
     project = tomllib.loads((checkout / "pyproject.toml").read_text("utf-8"))["project"]
     return {

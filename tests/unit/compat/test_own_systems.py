@@ -3,9 +3,9 @@
 import pytest
 
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.disaster_recovery.multicluster import engines
+from pytest_k8sha.experiments.federation import engines
 from pytest_k8sha.extension import NamespaceModel
-from pytest_k8sha.rules.tenancy.models.registry import Models
+from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 
 
 class Capsule(NamespaceModel):

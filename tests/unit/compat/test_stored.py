@@ -135,7 +135,7 @@ def test_plans_say_what_they_said(name: str) -> None:
 
 def test_a_backup_of_manifests_is_read() -> None:
     """Every object of it, by the sums that its own description names."""
-    from pytest_k8sha.disaster_recovery.backup.manifests.backup import read
+    from pytest_k8sha.experiments.backups.manifests.backup import read
 
     backup = read(STORED / "backup")
     assert sorted(str(key) for key in backup.objects) == ANSWERS["backup"]

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.reports import threshold
-from pytest_k8sha.reports.merge import merge_files
+from pytest_k8sha.results import threshold
+from pytest_k8sha.results.merge import merge_files
 from tests.unit import report_sample
 from tests.unit.drills.test_inputs import plan
 

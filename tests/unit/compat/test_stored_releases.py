@@ -9,12 +9,12 @@ import pytest
 
 from pytest_k8sha.clusters.providers.twin import snapshot_file
 from pytest_k8sha.core.safety import hash_chain
-from pytest_k8sha.disaster_recovery.backup.manifests import backup
-from pytest_k8sha.disaster_recovery.continuity.index import entries
-from pytest_k8sha.disaster_recovery.continuity.index.writer import IndexWriter
-from pytest_k8sha.reports.nightly.store import FolderStore
+from pytest_k8sha.drills.continuity.index import entries
+from pytest_k8sha.drills.continuity.index.writer import IndexWriter
+from pytest_k8sha.experiments.backups.manifests import backup
+from pytest_k8sha.results.store import FolderStore
+from tests.unit.audits.packs import write_key
 from tests.unit.compat.test_stored import STORED, asked, lost
-from tests.unit.reports.evidence.packs import write_key
 
 ARCHIVES = sorted((STORED / "releases").glob("*.tar.gz"))
 

@@ -2,8 +2,8 @@
 
 from pytest_k8sha import Overview
 from pytest_k8sha.cli.production.fleet import show
-from pytest_k8sha.disaster_recovery.multicluster import table
-from pytest_k8sha.disaster_recovery.multicluster.cluster_status import ClusterStatus
+from pytest_k8sha.models.fleet import table
+from pytest_k8sha.models.fleet.cluster_status import ClusterStatus
 
 
 def test_the_json_of_a_status_keeps_its_keys():

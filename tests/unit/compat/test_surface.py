@@ -264,8 +264,8 @@ def _covers(wide: Mapping[str, Any], value: Mapping[str, Any]) -> bool:
 
 def test_checks_keep_their_ids(promised: Any) -> None:
     """Every check has its id and is in its suite."""
+    from pytest_k8sha.core.catalogue.declaration import Catalogue
     from pytest_k8sha.core.settings import bundled
-    from pytest_k8sha.rules.catalogue import Catalogue
 
     now = {id_: spec.suite for id_, spec in Catalogue.of([bundled("suites")]).checks.items()}
     holds(

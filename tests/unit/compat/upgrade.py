@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from pytest_k8sha.reports.model import Result
+    from pytest_k8sha.results.model import Result
 
 UPGRADE = Path(__file__).parent / "stored" / "upgrade"
 

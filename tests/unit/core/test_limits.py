@@ -20,15 +20,17 @@ from pytest_k8sha.core import limits, yaml_io
 from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety import hash_chain, journal
-from pytest_k8sha.disaster_recovery.backup import plan
-from pytest_k8sha.disaster_recovery.backup.manifests import backup
-from pytest_k8sha.disaster_recovery.continuity import files as continuity
-from pytest_k8sha.disaster_recovery.failover import plan as failover
+from pytest_k8sha.drills import controls
 from pytest_k8sha.drills import files as drills
-from pytest_k8sha.faults.chaos import files as experiments
-from pytest_k8sha.reports import controls, drill, exceptions
-from pytest_k8sha.rules.tenancy.discovery import mapping
-from pytest_k8sha.rules.tenancy.resource_usage import prices
+from pytest_k8sha.drills import report as drill
+from pytest_k8sha.drills.continuity import files as continuity
+from pytest_k8sha.experiments.backups import plan
+from pytest_k8sha.experiments.backups.manifests import backup
+from pytest_k8sha.experiments.failover import plan as failover
+from pytest_k8sha.experiments.faults import files as experiments
+from pytest_k8sha.models.tenants.discovery import mapping
+from pytest_k8sha.models.tenants.resource_usage import prices
+from pytest_k8sha.results import exceptions
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -190,7 +192,7 @@ def test_a_small_backup_is_read_under_a_memory_limit(tmp_path: Path) -> None:
     paths = packed(tmp_path, CONFIG_MAP.replace("\n", "\r\n").encode("utf-16"), "A.YAML")
     program = (
         "import pathlib, resource, sys; resource.setrlimit(resource.RLIMIT_AS, (1 << 30, 1 << 30))\n"
-        "from pytest_k8sha.disaster_recovery.backup.manifests import backup\n"
+        "from pytest_k8sha.experiments.backups.manifests import backup\n"
         "print(*(key.name for path in sys.argv[1:] for key in backup.read(pathlib.Path(path)).objects))"
     )
     done = processes.run([sys.executable, "-c", program, *map(str, paths)], timeout=60)

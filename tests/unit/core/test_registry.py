@@ -13,20 +13,15 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from pytest_k8sha import extension
+from pytest_k8sha.checks.undo_handlers import WAYS
 from pytest_k8sha.cli.checks.run import select
 from pytest_k8sha.clusters.capabilities import Capabilities
 from pytest_k8sha.clusters.cleanup.undo import UNDO_HANDLERS
 from pytest_k8sha.clusters.cleanup.undo_names import COMMAND, MESH
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.core import registry
-from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
-from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.plugin.fixture_support import inline_checks
-from pytest_k8sha.reports import as_json, html, summary
-from pytest_k8sha.reports.merge import merge
-from pytest_k8sha.reports.nightly.baseline import ClusterBaseline, changes
-from pytest_k8sha.rules.catalogue import Catalogue, spec_of
-from pytest_k8sha.rules.system_checks import (
+from pytest_k8sha.core.catalogue.declaration import Catalogue, spec_of
+from pytest_k8sha.core.catalogue.system_checks import (
     CHECKS,
     SYSTEM_ABSENT,
     api_groups,
@@ -34,10 +29,15 @@ from pytest_k8sha.rules.system_checks import (
     lacks_system,
     third_party_checks,
 )
-from pytest_k8sha.rules.tenancy.models.registry import Models
-from pytest_k8sha.rules.workloads.namespaces import ADD_ON_NAMESPACES, MANAGED_NAMESPACES
-from pytest_k8sha.suites.undo_handlers import WAYS
-from tests.unit.reports.test_model import record_of, result
+from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.models.tenants.tenancy_models.registry import Models
+from pytest_k8sha.models.workloads.namespaces import ADD_ON_NAMESPACES, MANAGED_NAMESPACES
+from pytest_k8sha.nightly.baseline import ClusterBaseline, changes
+from pytest_k8sha.plugin.fixture_support import inline_checks
+from pytest_k8sha.results import as_json, html, summary
+from pytest_k8sha.results.merge import merge
+from tests.unit.results.test_model import record_of, result
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -57,7 +57,7 @@ TYPES = {
 
 def checks(*ids: str) -> str:
     return f"""
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.core.catalogue.declaration import check
 def new(check_id):
     @check(check_id, "Widgets are ready", severity="high", impact="observe")
     def ready(cluster, judge, limit=3): ...

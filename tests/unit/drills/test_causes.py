@@ -13,20 +13,20 @@ from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.safety.redact import Redactor
-from pytest_k8sha.disaster_recovery.continuity.drill_record import Cause, Diagnosis
-from pytest_k8sha.disaster_recovery.failover.mechanisms.base import Status
 from pytest_k8sha.drills.clients import Source
 from pytest_k8sha.drills.context import Context
+from pytest_k8sha.drills.continuity.drill_record import Cause, Diagnosis
 from pytest_k8sha.drills.monitor import Monitor
 from pytest_k8sha.drills.outage_causes.database_causes import DatabaseSearch
 from pytest_k8sha.drills.outage_causes.diagnosis import TEXT, diagnose
 from pytest_k8sha.drills.outage_causes.outage_watcher import Capture, OutageWatcher
 from pytest_k8sha.drills.outage_causes.workload_causes import Namespace, Nodes, find
 from pytest_k8sha.drills.spec import DrillSpec
-from pytest_k8sha.faults.probes.objective import Clause
-from pytest_k8sha.faults.probes.outage import Fault
-from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
-from tests.unit.disaster_recovery.databases.fakes import Member, World, primary, replica
+from pytest_k8sha.experiments.failover.mechanisms.base import Status
+from pytest_k8sha.experiments.probes.objective import Clause
+from pytest_k8sha.experiments.probes.outage import Fault
+from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
+from tests.unit.experiments.databases.fakes import Member, World, primary, replica
 
 NOW = datetime(2026, 3, 10, 9, tzinfo=UTC)
 LABELS = {"app": "web"}

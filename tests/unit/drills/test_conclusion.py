@@ -10,9 +10,9 @@ import pytest
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Run
-from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
 from pytest_k8sha.drills import conclusion, files
 from pytest_k8sha.drills.context import Context
+from pytest_k8sha.drills.continuity.drill_record import DrillResult
 from pytest_k8sha.drills.recorder import Recorder
 from tests.drill_files import drill_file
 from tests.unit.drills.test_monitor import monitor

@@ -14,8 +14,8 @@ from pytest_k8sha.drills import database_ledger
 from pytest_k8sha.drills.database_ledger import DatabaseStore, LeaderStore
 from pytest_k8sha.drills.outage_causes.database_causes import DatabaseSearch, no_primary
 from pytest_k8sha.drills.spec import Ledger
-from pytest_k8sha.faults.probes.data_loss.writes import WriteOutcome
-from tests.unit.disaster_recovery.databases.fakes import World, primary, replica
+from pytest_k8sha.experiments.writes.data_loss.writes import WriteOutcome
+from tests.unit.experiments.databases.fakes import World, primary, replica
 
 
 @pytest.fixture

@@ -8,16 +8,16 @@ from pathlib import Path
 
 import pytest
 
+from pytest_k8sha.audits import irregularities, period_summary
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.runtime import processes
-from pytest_k8sha.disaster_recovery.continuity import files
-from pytest_k8sha.disaster_recovery.continuity.index import reader
-from pytest_k8sha.disaster_recovery.continuity.period import Period
 from pytest_k8sha.drills import recovery
 from pytest_k8sha.drills.checkpoint import Checkpoint, is_same_answer
-from pytest_k8sha.reports.evidence import irregularities, period_summary
+from pytest_k8sha.drills.continuity import files
+from pytest_k8sha.drills.continuity.index import reader
+from pytest_k8sha.drills.continuity.period import Period
 from tests.drill_files import drill_file
 from tests.unit.drills.test_runner import run
 from tests.webhook import webhook

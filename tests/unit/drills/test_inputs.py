@@ -14,13 +14,13 @@ from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.continuity import drill_record
 from pytest_k8sha.drills import digests, files
 from pytest_k8sha.drills.checkpoint import Checkpoint
+from pytest_k8sha.drills.continuity import drill_record
+from pytest_k8sha.drills.drill_changes import compare
 from pytest_k8sha.drills.inputs import collect
 from pytest_k8sha.drills.recorder import Recorder
 from pytest_k8sha.drills.runner import Runner
-from pytest_k8sha.reports.comparison.drill_changes import compare
 from pytest_k8sha.systems.argo_workflows import SYSTEM
 from tests.drill_files import drill_file
 from tests.unit.drill_sample import write_drill

@@ -11,12 +11,12 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.drills.clients import Source, Writes
 from pytest_k8sha.drills.monitor import Monitor
-from pytest_k8sha.faults.chaos.abort import Abort
-from pytest_k8sha.faults.probes.data_loss import writes
-from pytest_k8sha.faults.probes.data_loss.ledger import Ledger
-from pytest_k8sha.faults.probes.objective import Clause
-from pytest_k8sha.faults.probes.outage import Fault
-from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
+from pytest_k8sha.experiments.faults.abort import Abort
+from pytest_k8sha.experiments.probes.objective import Clause
+from pytest_k8sha.experiments.probes.outage import Fault
+from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
+from pytest_k8sha.experiments.writes.data_loss import writes
+from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -15,9 +15,9 @@ from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.continuity import drill_record
 from pytest_k8sha.drills import files, recovery
 from pytest_k8sha.drills.checkpoint import Checkpoint
+from pytest_k8sha.drills.continuity import drill_record
 from pytest_k8sha.drills.runner import Runner
 from tests.drill_files import drill_file
 from tests.webhook import webhook

@@ -6,8 +6,8 @@ import pytest
 
 from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.failover.plan import FailoverMember
 from pytest_k8sha.drills import files, standby
+from pytest_k8sha.experiments.failover.plan import FailoverMember
 from tests.drill_files import drill_file
 from tests.webhook import webhook
 

@@ -15,16 +15,16 @@ from pytest_k8sha.cli.drills.drill_keyboard import AnswerForm
 from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.continuity import drill_record
 from pytest_k8sha.drills import files
+from pytest_k8sha.drills import report as drill
 from pytest_k8sha.drills.checkpoint import Checkpoint, Question
+from pytest_k8sha.drills.continuity import drill_record
 from pytest_k8sha.drills.runner import Runner
-from pytest_k8sha.reports import drill
 from tests.child import LIGHT
 from tests.drill_files import drill_file
 from tests.unit.drill_sample import write_drill
+from tests.unit.drills.test_drill import signed_pages
 from tests.unit.drills.test_runner import run
-from tests.unit.reports.test_drill import signed_pages
 
 FINDINGS = "    findings: [{text: Repair <the link>, owner: Noor, due: 2020-04-30}]\n"
 HELD = f"""

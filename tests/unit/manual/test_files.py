@@ -12,22 +12,23 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.cli.options import read_fleet
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.core.errors import FileProblems
-from pytest_k8sha.disaster_recovery.backup import plan as restore_plan
-from pytest_k8sha.disaster_recovery.continuity import files as continuity
-from pytest_k8sha.disaster_recovery.failover import plan as failover_plan
-from pytest_k8sha.disaster_recovery.monitoring import plan as monitoring_plan
-from pytest_k8sha.disaster_recovery.multicluster import engines, federation
 from pytest_k8sha.drills import files as drills
-from pytest_k8sha.faults.chaos import files as experiments
-from pytest_k8sha.reports import exceptions
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.rules.lint.relations import schema as relations
-from pytest_k8sha.rules.tenancy import template
-from pytest_k8sha.rules.tenancy.discovery import mapping
+from pytest_k8sha.drills.continuity import files as continuity
+from pytest_k8sha.experiments.backups import plan as restore_plan
+from pytest_k8sha.experiments.failover import plan as failover_plan
+from pytest_k8sha.experiments.faults import files as experiments
+from pytest_k8sha.experiments.federation import engines
+from pytest_k8sha.experiments.federation import plan as federation
+from pytest_k8sha.experiments.monitoring import plan as monitoring_plan
+from pytest_k8sha.lint.relations import schema as relations
+from pytest_k8sha.models.tenants import template
+from pytest_k8sha.models.tenants.discovery import mapping
+from pytest_k8sha.results import exceptions
 from tests.unit.manual.examples import ROOT, Block, blocks
 
 CLUSTERS = ["east", "west", "hub"]

@@ -15,7 +15,7 @@ import pytest
 
 from pytest_k8sha import Cluster, Judge, availability
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.faults.probes.availability import Probe
+from pytest_k8sha.experiments.probes.availability import Probe
 from pytest_k8sha.plugin import fixtures, hookspecs
 from tests.unit.manual.examples import FENCE, PAGES, ROOT, Block, blocks
 

@@ -10,10 +10,10 @@ import pytest
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.runtime import processes
-from pytest_k8sha.reports.formats import exports
+from pytest_k8sha.results.formats import exports
 from tests.third_party import program
 from tests.unit.cli.test_lint_gate import TERMS, folder, k8sha, workload, write  # noqa: F401 - a fixture
-from tests.unit.reports.test_finding_objects import report_of
+from tests.unit.results.test_finding_objects import report_of
 
 PAGE = Path(__file__).parents[3] / "docs/ci.md"
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from types import SimpleNamespace
 
 from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.plugin.fixture_support import inline_checks
-from pytest_k8sha.rules.judge import Judge
 
 
 def observe(monkeypatch, results, timeout, missing=()):

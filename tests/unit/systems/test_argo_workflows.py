@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 import yaml
 
-from pytest_k8sha.rules.lint.linter import lint
-from pytest_k8sha.rules.lint.sources import files
+from pytest_k8sha.lint.linter import lint
+from pytest_k8sha.lint.sources import files
 from pytest_k8sha.systems.argo_workflows import SYSTEM
 from pytest_k8sha.systems.argo_workflows.workflow_engines import INSTANCE_LABEL, WORKFLOW_ENGINES
 

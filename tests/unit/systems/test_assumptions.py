@@ -11,12 +11,12 @@ from typing import Any
 import pytest
 
 from ci.generators import systems
-from pytest_k8sha.faults.probes.cluster_health import control_plane, managed_control_plane
-from pytest_k8sha.rules.workloads.inventory import is_judged
-from pytest_k8sha.rules.workloads.namespaces import is_system
-from pytest_k8sha.rules.workloads.networking import ingresses
-from pytest_k8sha.rules.workloads.pod_specs import container_shutdown
-from pytest_k8sha.systems.chaos_mesh import install
+from pytest_k8sha.checks.availability.networking import ingresses
+from pytest_k8sha.checks.availability.workloads.pod_specs import container_shutdown
+from pytest_k8sha.experiments.faults.chaos_mesh import install
+from pytest_k8sha.experiments.probes.cluster_health import control_plane, managed_control_plane
+from pytest_k8sha.models.workloads.inventory import is_judged
+from pytest_k8sha.models.workloads.namespaces import is_system
 from pytest_k8sha.systems.csi_snapshots import snapshots
 from pytest_k8sha.systems.ingress_nginx import ingress_controllers as ingress_nginx
 from pytest_k8sha.systems.longhorn import recurring_jobs as longhorn_jobs
@@ -53,12 +53,12 @@ FILES = {"apply.sh", "docker-entrypoint.sh", *(path.name for path in PACKAGE.rgl
 
 NAMES_ALONE = {
     "clusters/verbs/partial_objects.py",
-    "disaster_recovery/backup/isolation/kinds.py",
-    "reports/formats/openreports.py",
-    "rules/permissions.py",
-    "rules/lint/manifest_set.py",
-    "rules/lint/sources/skipped.py",
-    "rules/tenancy/volume_storage.py",
+    "experiments/backups/isolation/kinds.py",
+    "results/formats/openreports.py",
+    "core/catalogue/permissions.py",
+    "lint/manifest_set.py",
+    "lint/sources/skipped.py",
+    "checks/tenancy/takeover/volume_storage.py",
     "systems/gateway_api/served_gateways.py",
     "systems/velero/readiness.py",
     "whatif/standby/other_objects.py",

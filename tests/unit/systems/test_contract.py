@@ -11,14 +11,14 @@ from pkgutil import walk_packages
 
 import pytest
 
+from pytest_k8sha.checks.mutants import named_checks
+from pytest_k8sha.core.catalogue import permissions
+from pytest_k8sha.core.catalogue.declaration import SUITES, CheckSpec, spec_of
+from pytest_k8sha.core.catalogue.system_checks import CHECKS
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.registry import TYPE_NAMES, ExtensionPoint, Lazy, System, systems
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.extension import AddOn, DatabaseSystem, FailoverTool, IngressSystem, StorageSystem
-from pytest_k8sha.rules import permissions
-from pytest_k8sha.rules.catalogue import SUITES, CheckSpec, spec_of
-from pytest_k8sha.rules.mutants import named_checks
-from pytest_k8sha.rules.system_checks import CHECKS
 from tests import example_system
 from tests.unit.test_architecture import NAMES
 

@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.disaster_recovery.databases.engine import Replication
-from pytest_k8sha.disaster_recovery.databases.failover_trial import Case
-from pytest_k8sha.disaster_recovery.databases.faults import FREEZE
-from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
+from pytest_k8sha.experiments.databases.engine import Replication
+from pytest_k8sha.experiments.databases.failover_trial import Case
+from pytest_k8sha.experiments.databases.faults import FREEZE
+from pytest_k8sha.experiments.databases.pod_database import PodDatabase
 from pytest_k8sha.systems.postgres.database import ENGINE, PostgresDatabase
 from pytest_k8sha.systems.redis.database import DATABASE_ENGINES, RedisDatabase
 from tests.unit.systems.postgres import test_postgres_session

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.core.registry import systems
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.rules import mutants
 from pytest_k8sha.systems import postgres
 
 

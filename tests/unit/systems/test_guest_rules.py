@@ -11,8 +11,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from pytest_k8sha.core.kubernetes.patches import merge
-from pytest_k8sha.rules.lint.linter import Result, lint
-from pytest_k8sha.rules.lint.sources import files
+from pytest_k8sha.lint.linter import Result, lint
+from pytest_k8sha.lint.sources import files
 from pytest_k8sha.systems import cluster_api, kamaji, kcp, vcluster
 
 GOOD = {

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.core.kubernetes.patches import merge
-from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.systems.cluster_api import checks as cluster_api
 from pytest_k8sha.systems.kamaji import checks as kamaji
 from tests import detection

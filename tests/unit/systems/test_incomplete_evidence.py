@@ -13,10 +13,10 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.registry import systems
-from pytest_k8sha.rules.lint.containers.pods import Scope
-from pytest_k8sha.rules.lint.for_systems.text_files import TextFile, mistakes_in
-from pytest_k8sha.rules.lint.linter import lint
-from pytest_k8sha.rules.lint.sources import files
+from pytest_k8sha.lint.containers.pods import Scope
+from pytest_k8sha.lint.for_systems.text_files import TextFile, mistakes_in
+from pytest_k8sha.lint.linter import lint
+from pytest_k8sha.lint.sources import files
 from pytest_k8sha.systems.argo_cd import checks as argo_cd
 from pytest_k8sha.systems.calico.policy_rules import policy_mistakes
 from pytest_k8sha.systems.cilium import checks as cilium

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 import yaml
 
-from pytest_k8sha.rules.lint.linter import lint
-from pytest_k8sha.rules.lint.sources import files
+from pytest_k8sha.lint.linter import lint
+from pytest_k8sha.lint.sources import files
 from tests.unit.addon_clusters import resource
 
 WORKLOAD = resource(

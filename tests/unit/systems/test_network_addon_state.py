@@ -14,10 +14,10 @@ from pytest_k8sha.clusters.kube.streaming.execute import ExecResult
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
-from pytest_k8sha.rules.address_ranges import manifest_reader, memberships_of, ranges_of
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.lint.containers.pods import Scope
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.federation.plan import Plan
+from pytest_k8sha.lint.containers.pods import Scope
+from pytest_k8sha.models.network.address_ranges import manifest_reader, memberships_of, ranges_of
 from pytest_k8sha.systems.calico import checks as calico
 from pytest_k8sha.systems.cilium import checks as cilium
 from pytest_k8sha.systems.cilium import cluster_mesh, node_status, policy_rules

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from pytest_k8sha.rules.lint.linter import lint
-from pytest_k8sha.rules.lint.sources import files
+from pytest_k8sha.lint.linter import lint
+from pytest_k8sha.lint.sources import files
 
 INGRESS = """
 apiVersion: networking.k8s.io/v1

@@ -9,12 +9,12 @@ from unittest.mock import MagicMock
 
 import pytest
 
+from pytest_k8sha.checks.failover import federation_sample, federation_trials
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.multicluster.propagation import Arrival
-from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.failover import federation_sample, federation_trials
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.federation.propagation import Arrival
+from pytest_k8sha.experiments.probes.interval import Interval
 from pytest_k8sha.systems.ocm.checks import check_status
 from pytest_k8sha.systems.ocm.federation_engines import OpenClusterManagement
 from pytest_k8sha.systems.ocm.lint_rules import CLUSTER, WORK

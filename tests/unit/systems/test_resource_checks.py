@@ -10,13 +10,13 @@ from typing import Any
 import pytest
 
 from pytest_k8sha import extension
+from pytest_k8sha.core.catalogue.declaration import spec_of
 from pytest_k8sha.core.errors import ApiError, UsageError
 from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.extension import Judge, NotEvaluated, Object, Problem, resource_check
-from pytest_k8sha.rules.catalogue import spec_of
-from pytest_k8sha.rules.lint.sources.skipped import RELEASES
-from pytest_k8sha.rules.workloads.resource_checks import ResourceRule, combine, resource_rule_of
+from pytest_k8sha.lint.sources.skipped import RELEASES
+from pytest_k8sha.models.workloads.resource_checks import ResourceRule, combine, resource_rule_of
 
 
 def problems(widget: Object) -> Iterator[str]:
@@ -72,7 +72,7 @@ def test_pytest_selects_the_namespaces(
     pytester.makepyfile(f"""
         from types import SimpleNamespace
         import pytest
-        from pytest_k8sha.rules.catalogue import ATTRIBUTE, include
+        from pytest_k8sha.core.catalogue.declaration import ATTRIBUTE, include
         from pytest_k8sha.extension import Judge, resource_check
 
         @pytest.fixture

@@ -10,19 +10,19 @@ from typing import Any
 import pytest
 import yaml
 
+from pytest_k8sha.checks.mutants import Change, Mutant
+from pytest_k8sha.checks.tenancy.takeover.hijacking import ENFORCE, metadata_attempts
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.changes import managed_by
 from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.registry import System
-from pytest_k8sha.rules.denial import attribute_message
-from pytest_k8sha.rules.lint.linter import lint
-from pytest_k8sha.rules.lint.sources import files
-from pytest_k8sha.rules.mutants import Change, Mutant
-from pytest_k8sha.rules.tenancy.discovery.namespace_owners import shared_quota_in
-from pytest_k8sha.rules.tenancy.models.registry import Models
-from pytest_k8sha.suites.tenancy.takeover.hijacking import ENFORCE, metadata_attempts
+from pytest_k8sha.core.verdicts.denial import attribute_message
+from pytest_k8sha.lint.linter import lint
+from pytest_k8sha.lint.sources import files
+from pytest_k8sha.models.tenants.discovery.namespace_owners import shared_quota_in
+from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 from pytest_k8sha.systems import capsule, hnc, polaris, rancher, tenant_crd
 from pytest_k8sha.systems.capsule.namespace_managers import guards_namespaces
 from pytest_k8sha.systems.hnc import checks as hnc_checks

@@ -9,8 +9,8 @@ import pytest
 from pytest_k8sha.clusters.kube.discovery import Kind
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 from pytest_k8sha.core.errors import FileProblems, Inconclusive
-from pytest_k8sha.rules.tenancy.network import policy
-from pytest_k8sha.rules.tenancy.network.rules import Rules
+from pytest_k8sha.models.network import policy
+from pytest_k8sha.models.network.rules import Rules
 from pytest_k8sha.whatif.change import (
     connections,
     deletions,

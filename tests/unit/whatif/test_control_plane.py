@@ -5,9 +5,9 @@ import pytest
 from pytest_k8sha.clusters.providers.twin.redaction import redact
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.faults.probes.cluster_health import failure_domains, managed_control_plane
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads.cluster_nodes import node_bound_pods
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.probes.cluster_health import failure_domains, managed_control_plane
+from pytest_k8sha.models.nodes import node_bound_pods
 from pytest_k8sha.whatif import findings
 from pytest_k8sha.whatif.control_plane import ControlPlane
 from pytest_k8sha.whatif.outcomes import Blocker, Cause, Scenario, ScenarioOutcome

@@ -7,15 +7,15 @@ import pytest
 from pytest_k8sha.clusters.providers.twin.redaction import redact
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.tenancy.network.rules import Rules
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.models.network.rules import Rules
 from pytest_k8sha.whatif import bare_copy, drains, findings, unjudged_pods, unschedulable
 from pytest_k8sha.whatif.change import pruning, rollouts
 from pytest_k8sha.whatif.change.manifests import Key
 from pytest_k8sha.whatif.change.states import Rehearsal, State
 from pytest_k8sha.whatif.outcomes import FENCING, Scenario, ScenarioOutcome, WorkloadEffect
 from pytest_k8sha.whatif.replicas import Source
-from tests.unit.rules.workloads.test_restarts import Setup, codes, node, running
+from tests.unit.models.restarts.test_restarts import Setup, codes, node, running
 
 READY = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
 GROUPS = {

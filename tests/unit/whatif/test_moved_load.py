@@ -7,8 +7,8 @@ import pytest
 from pytest_k8sha.clusters.usage.model import Amount, Usage
 from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.core.finding import Subject
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.usage.history import TABLE, UsageHistory
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.models.usage.history import TABLE, UsageHistory
 from pytest_k8sha.whatif.load import findings
 from pytest_k8sha.whatif.load.prediction import Prediction
 from pytest_k8sha.whatif.outcomes import Scenario, ScenarioOutcome, WorkloadEffect

@@ -8,7 +8,7 @@ import pytest
 
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.rules.workloads.model import Inventory, Workload
+from pytest_k8sha.models.workloads.model import Inventory, Workload
 from tests.integration.whatif.helpers import comparison, random_setups, real_faults, rule_verdicts
 from tests.integration.whatif.helpers import source_objects as build
 from tests.unit.workload_sample import budget, nodes, pods, workload

@@ -9,9 +9,9 @@ import pytest
 
 from pytest_k8sha.clusters.dependencies.edges import Edge
 from pytest_k8sha.clusters.dependencies.graph import DependencyMap
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads.cluster_nodes.node_autoscalers import NodeAutoscalers
-from pytest_k8sha.rules.workloads.model import Inventory
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.models.nodes.node_autoscalers import NodeAutoscalers
+from pytest_k8sha.models.workloads.model import Inventory
 from pytest_k8sha.systems.karpenter import launches
 from pytest_k8sha.whatif import findings
 from pytest_k8sha.whatif.admission import Replacement, Webhook

@@ -11,6 +11,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from pytest_k8sha.checks.failover import standbys
 from pytest_k8sha.clusters.dependencies.declared import map_of
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 from pytest_k8sha.clusters.spec import FleetSpec
@@ -20,9 +21,8 @@ from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.core.kubernetes.well_known_labels import REGION, ZONE
 from pytest_k8sha.core.text import plural_of
-from pytest_k8sha.disaster_recovery.failover import declared_standbys
-from pytest_k8sha.disaster_recovery.multicluster import standbys
-from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
+from pytest_k8sha.experiments.failover import declared_standbys
+from pytest_k8sha.models.restarts.lookup import Lookup
 from pytest_k8sha.whatif.admission import Admission
 from pytest_k8sha.whatif.replicas import Source
 from pytest_k8sha.whatif.standby.model import ClusterView

@@ -2,13 +2,13 @@
 
 import pytest
 
+from pytest_k8sha.checks.failover import standbys
+from pytest_k8sha.checks.failover.replicas import links
 from pytest_k8sha.clusters.providers.twin.redaction import redact
-from pytest_k8sha.disaster_recovery.multicluster import standbys
-from pytest_k8sha.disaster_recovery.multicluster.replicas import links
-from pytest_k8sha.rules.workloads.model import Inventory, Workload
+from pytest_k8sha.models.workloads.model import Inventory, Workload
 from pytest_k8sha.whatif.standby.rehearsal import StandbyAnswer
 from tests.unit.addon_clusters import resource
-from tests.unit.disaster_recovery.multicluster.listed_clusters import ListedCluster
+from tests.unit.experiments.federation.listed_clusters import ListedCluster
 
 
 def cloudnativepg(name, **replica):

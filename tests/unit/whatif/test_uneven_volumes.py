@@ -6,7 +6,7 @@ import pytest
 
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.whatif import findings
 from pytest_k8sha.whatif.outcomes import Cause, Scenario, ScenarioOutcome, WorkloadEffect
 

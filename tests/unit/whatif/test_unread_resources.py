@@ -7,12 +7,12 @@ import pytest
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import ObjectRef, Verdict
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.tenancy.network.rules import Rules
-from pytest_k8sha.suites.availability.rehearsals import rehearsed_changes
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.models.network.rules import Rules
 from pytest_k8sha.whatif.change import rehearsal as change_rehearsal
 from pytest_k8sha.whatif.change.pruning import Pruning
 from pytest_k8sha.whatif.change.states import Rehearsal, State
+from pytest_k8sha.whatif.checks import rehearsed_changes
 from pytest_k8sha.whatif.unread_resources import NEW_PODS, withhold_passes
 
 

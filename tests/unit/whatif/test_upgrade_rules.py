@@ -13,8 +13,8 @@ from pytest_k8sha.clusters.providers.twin.redaction import redact
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.core.kubernetes.well_known_labels import CONTROL_PLANE, MASTER
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability.rehearsals import upgrade_readiness as checks
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.whatif.checks import upgrade_readiness as checks
 from pytest_k8sha.whatif.selection import WhatIf
 from pytest_k8sha.whatif.upgrade import api_usage, skew, versions
 from pytest_k8sha.whatif.upgrade.plan import Upgrade

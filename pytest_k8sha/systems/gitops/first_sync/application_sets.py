@@ -13,7 +13,7 @@ from itertools import product
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.kubernetes.selectors import selects
-from pytest_k8sha.rules.lint.sources.unrendered import mapping_in, real_path, text_of
+from pytest_k8sha.lint.sources.unrendered import mapping_in, real_path, text_of
 
 if TYPE_CHECKING:
     from pathlib import Path

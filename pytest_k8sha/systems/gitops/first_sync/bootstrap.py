@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.lint.engine import source
-from pytest_k8sha.rules.lint.sources.unrendered import real_path, text_of
+from pytest_k8sha.lint.engine import source
+from pytest_k8sha.lint.sources.unrendered import real_path, text_of
 from pytest_k8sha.systems.gitops.first_sync import packages
 from pytest_k8sha.systems.gitops.first_sync.model import CRD, HELM_RELEASE, RemotePackage
 

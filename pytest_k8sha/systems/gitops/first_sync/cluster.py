@@ -21,7 +21,7 @@ from pytest_k8sha.core.kubernetes.owners import owner_references
 from pytest_k8sha.core.kubernetes.patches import merge
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.text import plural_of
-from pytest_k8sha.disaster_recovery.backup.coverage.objects import lacks_access
+from pytest_k8sha.models.backups.objects import lacks_access
 from pytest_k8sha.systems.gitops.first_sync import argo_cd, generated
 from pytest_k8sha.systems.gitops.first_sync.model import (
     APPLICATION,
@@ -36,7 +36,7 @@ from pytest_k8sha.systems.gitops.first_sync.model import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
+    from pytest_k8sha.models.backups.objects import ClusterObjects
     from pytest_k8sha.systems.gitops.first_sync.graph import Need
 
 _BUILT_IN = (

@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.text import listed
-from pytest_k8sha.disaster_recovery.backup.coverage.objects import GRANT_ACCESS
+from pytest_k8sha.models.backups.objects import GRANT_ACCESS
 from pytest_k8sha.systems.gitops.first_sync.analysis import problems_of
 from pytest_k8sha.systems.gitops.first_sync.cluster import ClusterReader, sign_of_bootstrap
 from pytest_k8sha.systems.gitops.first_sync.model import APPLICATION, Resource
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
+    from pytest_k8sha.models.backups.objects import ClusterObjects
     from pytest_k8sha.systems.gitops.first_sync.model import Installation, Sync
     from pytest_k8sha.systems.gitops.first_sync.problems import SyncProblem
 

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.kubernetes.objects import Object, annotations_of
 from pytest_k8sha.core.kubernetes.patches import merge
-from pytest_k8sha.rules.lint.sources import renderers, roots
-from pytest_k8sha.rules.lint.sources.unrendered import (
+from pytest_k8sha.lint.sources import renderers, roots
+from pytest_k8sha.lint.sources.unrendered import (
     CHART,
     is_remote,
     joined,
@@ -25,8 +25,8 @@ from pytest_k8sha.systems.gitops.first_sync.model import CRD, RemotePackage, Res
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from pytest_k8sha.rules.lint.sources.renderers import Release
-    from pytest_k8sha.rules.lint.sources.unrendered import Package
+    from pytest_k8sha.lint.sources.renderers import Release
+    from pytest_k8sha.lint.sources.unrendered import Package
 
 
 @dataclass

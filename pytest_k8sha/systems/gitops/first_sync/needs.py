@@ -10,8 +10,8 @@ from pytest_k8sha.core.kubernetes.objects import Object, labels_of, value_at
 from pytest_k8sha.core.kubernetes.pod_templates import built_in_template
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.text import plural_of
-from pytest_k8sha.rules.workloads.admission.admission_requests import Request
-from pytest_k8sha.rules.workloads.pod_specs.pod_references import references
+from pytest_k8sha.models.admission.admission_requests import Request
+from pytest_k8sha.models.workloads.pod_references import references
 from pytest_k8sha.systems.gitops.first_sync import generated
 from pytest_k8sha.systems.gitops.first_sync.graph import Graph, Need, Provider, Step, awaited
 from pytest_k8sha.systems.gitops.first_sync.model import (

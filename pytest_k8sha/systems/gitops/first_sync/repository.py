@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
-from pytest_k8sha.rules.lint.sources.roots import MAX_RELEASES, possible_tops
-from pytest_k8sha.rules.lint.sources.unrendered import (
+from pytest_k8sha.lint.sources.roots import MAX_RELEASES, possible_tops
+from pytest_k8sha.lint.sources.unrendered import (
     CHART,
     joined,
     kustomization_in,
@@ -50,7 +50,7 @@ from pytest_k8sha.systems.gitops.first_sync.model import (
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from pytest_k8sha.rules.lint.sources.files import Text, Texts
+    from pytest_k8sha.lint.sources.files import Text, Texts
 
 UNEXPECTED_TYPE = "a field has an unexpected type, so the order of the first sync was not followed"
 _HAS_SYNC = re.compile(r"(?:kustomize|helm)\.toolkit\.fluxcd\.io/v|argoproj\.io/v")

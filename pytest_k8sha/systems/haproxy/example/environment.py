@@ -22,11 +22,11 @@ from pytest_k8sha.core.errors import StartFailed
 from pytest_k8sha.core.kubernetes.patches import merge
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import Settings
-from pytest_k8sha.disaster_recovery.failover import plan as plans
-from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
-from pytest_k8sha.disaster_recovery.failover.mechanisms.base import MechanismFailed, Status
-from pytest_k8sha.disaster_recovery.failover.mechanisms.factory import mechanism
-from pytest_k8sha.disaster_recovery.failover.tcp_forwarder import TcpForwarder
+from pytest_k8sha.experiments.failover import plan as plans
+from pytest_k8sha.experiments.failover.http_server import Request, Response, Server
+from pytest_k8sha.experiments.failover.mechanisms.base import MechanismFailed, Status
+from pytest_k8sha.experiments.failover.mechanisms.factory import mechanism
+from pytest_k8sha.experiments.failover.tcp_forwarder import TcpForwarder
 from pytest_k8sha.extension import K8shaError, eventually, nonce
 from pytest_k8sha.systems.haproxy.example.settings import Settings as Member
 

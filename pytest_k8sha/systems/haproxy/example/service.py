@@ -29,7 +29,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Run
 from pytest_k8sha.core.network import http_request
 from pytest_k8sha.core.safety.guard import Guard
-from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
+from pytest_k8sha.experiments.failover.http_server import Request, Response, Server
 from pytest_k8sha.extension import ApiError, Impact, K8shaError
 from pytest_k8sha.systems.haproxy.example.settings import Settings
 from pytest_k8sha.systems.haproxy.example.write_lease import WriteBarrier, WriteLease

@@ -8,8 +8,8 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
-from pytest_k8sha.cli.project.git_history import Repository
 from pytest_k8sha.core.errors import FileProblems, UsageError
+from pytest_k8sha.core.git.git_history import Repository
 from pytest_k8sha.systems.helm.releases import chart_file, chart_inputs, folders
 
 FETCH_REMEDY = (

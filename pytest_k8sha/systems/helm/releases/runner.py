@@ -15,7 +15,7 @@ from pytest_k8sha.core.errors import ProgramFailed
 from pytest_k8sha.core.kubernetes.pod_templates import built_in_template
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.runtime import processes
-from pytest_k8sha.rules.workloads.pod_specs.pod_references import Reference, references
+from pytest_k8sha.models.workloads.pod_references import Reference, references
 from pytest_k8sha.systems.helm.releases import simulation
 from pytest_k8sha.systems.helm.releases.downloads import (
     helm_version as helm_version,

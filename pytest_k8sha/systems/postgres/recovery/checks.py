@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.restore.controls import RESTORE
 from pytest_k8sha.core.reason_code import MissingPrerequisite, ReasonCode
-from pytest_k8sha.disaster_recovery.backup import real_restores
+from pytest_k8sha.experiments.backups import real_restores
 from pytest_k8sha.extension import Cause, check
-from pytest_k8sha.suites.restore.controls import RESTORE
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.plan import Plan
+    from pytest_k8sha.experiments.backups.plan import Plan
     from pytest_k8sha.extension import Cluster, Judge
 
 _TITLES = {

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
 from pytest_k8sha.extension import name_of, value_at
+from pytest_k8sha.models.backups.objects import ClusterObjects
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.model import ObjectRef

@@ -7,7 +7,7 @@ from pydantic import AwareDatetime, Field, model_validator
 
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.plan_file import PlanModel, Seconds
-from pytest_k8sha.disaster_recovery.backup.plan import RestorePlanSection
+from pytest_k8sha.experiments.backups.plan import RestorePlanSection
 
 _API_VERSIONS = {
     "Cluster": "postgresql.cnpg.io/v1",

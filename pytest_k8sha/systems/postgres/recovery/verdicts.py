@@ -7,6 +7,10 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.restore.databases.physical_recovery import (
+    PhysicalBackup,
+    PhysicalRecoveryResult,
+)
 from pytest_k8sha.core.durations import format_duration, text_of
 from pytest_k8sha.core.errors import (
     EnvironmentFailure,
@@ -18,11 +22,7 @@ from pytest_k8sha.core.errors import (
 from pytest_k8sha.core.finding import Finding, Subject
 from pytest_k8sha.core.kubernetes.timestamps import format_timestamp
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.backup.databases.physical_recovery import (
-    PhysicalBackup,
-    PhysicalRecoveryResult,
-)
-from pytest_k8sha.disaster_recovery.backup.real_restores import RealRestore
+from pytest_k8sha.experiments.backups.real_restores import RealRestore
 from pytest_k8sha.systems.cloudnativepg.recovery_source import SourceCluster
 from pytest_k8sha.systems.postgres.recovery import crunchy
 from pytest_k8sha.systems.postgres.recovery.archive import Defect, DefectiveBackup
@@ -32,7 +32,7 @@ from pytest_k8sha.systems.postgres.recovery.procedure import PostgresRecovery
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from pytest_k8sha.disaster_recovery.backup.plan import Plan
+    from pytest_k8sha.experiments.backups.plan import Plan
     from pytest_k8sha.extension import Cluster
 
 _MAX_CLOCK_SKEW = 300.0

@@ -5,12 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.objects import group_of
-from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
-from pytest_k8sha.disaster_recovery.backup.coverage.changes import change_since
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import Survives
-from pytest_k8sha.disaster_recovery.backup.rebuild.configuration import Configuration
-from pytest_k8sha.disaster_recovery.backup.rebuild.support import (
+from pytest_k8sha.checks.restore.coverage.changes import change_since
+from pytest_k8sha.checks.restore.rebuild.configuration import Configuration
+from pytest_k8sha.checks.restore.rebuild.support import (
     Declaration,
     NeededObject,
     ObjectBackup,
@@ -18,13 +15,16 @@ from pytest_k8sha.disaster_recovery.backup.rebuild.support import (
     Use,
     secret_beside,
 )
+from pytest_k8sha.core.kubernetes.objects import group_of
+from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
 from pytest_k8sha.extension import (
     Object,
     ObjectRef,
     name_of,
     value_at,
 )
-from pytest_k8sha.rules.workloads.pod_specs.pod_references import references
+from pytest_k8sha.models.backups.tools import Survives
+from pytest_k8sha.models.workloads.pod_references import references
 from pytest_k8sha.systems.velero.completed_backups import defect_of, recovery_point
 from pytest_k8sha.systems.velero.installation import GROUP, Installation
 from pytest_k8sha.systems.velero.last_success import recency_of
@@ -36,7 +36,7 @@ from pytest_k8sha.systems.velero.scope import has_redacted_scope
 from pytest_k8sha.systems.velero.template import LEFT_OUT, Choice, includes, needs_pattern
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
+    from pytest_k8sha.models.backups.objects import ClusterObjects
 
 _REPOSITORY_KEY = "velero-repo-credentials"
 

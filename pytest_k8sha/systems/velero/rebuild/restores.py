@@ -8,16 +8,13 @@ from typing import TYPE_CHECKING
 
 import yaml
 
+from pytest_k8sha.checks.restore.rebuild.support import RecoveryInput, RecoveryPod
 from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.kubernetes.flags import command_line, flag_value
 from pytest_k8sha.core.kubernetes.owners import workload_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
 from pytest_k8sha.core.kubernetes.storage import claim_names
-from pytest_k8sha.disaster_recovery.backup.rebuild.support import (
-    RecoveryInput,
-    RecoveryPod,
-)
 from pytest_k8sha.extension import (
     Finding,
     Object,
@@ -33,7 +30,7 @@ from pytest_k8sha.systems.velero.schedules import template_of
 from pytest_k8sha.systems.velero.template import LEFT_OUT, Choice, includes
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
+    from pytest_k8sha.models.backups.objects import ClusterObjects
 
 HELPER_LABEL = "velero.io/pod-volume-restore"
 _POD_GROUP = "velero.io/exposer-pod-group"

@@ -10,9 +10,9 @@ from pytest_k8sha.extension import annotations_of, labels_of, name_of, owner_of,
 from pytest_k8sha.systems.velero.installation import GROUP
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
     from pytest_k8sha.extension import Object
+    from pytest_k8sha.models.backups.claims import Claim
+    from pytest_k8sha.models.backups.objects import ClusterObjects
 
 CLAIM_UID = "velero.io/pvc-uid"
 

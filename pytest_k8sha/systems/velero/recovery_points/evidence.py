@@ -6,20 +6,20 @@ from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.core.commands import command
-from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.disaster_recovery.backup.coverage.changes import BackupInput, change_since
-from pytest_k8sha.disaster_recovery.backup.coverage.creation import (
+from pytest_k8sha.checks.restore.coverage.changes import BackupInput, change_since
+from pytest_k8sha.checks.restore.coverage.creation import (
     awaiting_first_backup,
     awaiting_next_backup,
     is_imported,
     is_newer,
 )
-from pytest_k8sha.disaster_recovery.backup.coverage.obstacles import Obstacle
-from pytest_k8sha.disaster_recovery.backup.coverage.recency import Recency, recency
-from pytest_k8sha.disaster_recovery.backup.coverage.stores import stores_of
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import Coverage, State, Store
+from pytest_k8sha.checks.restore.coverage.obstacles import Obstacle
+from pytest_k8sha.checks.restore.coverage.recency import Recency, recency
+from pytest_k8sha.checks.restore.coverage.stores import stores_of
+from pytest_k8sha.core.commands import command
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.extension import labels_of, name_of, value_at
+from pytest_k8sha.models.backups.tools import Coverage, State, Store
 from pytest_k8sha.systems.velero.completed_backups import defect_of, doubt_about, recovery_point
 from pytest_k8sha.systems.velero.installation import GROUP
 from pytest_k8sha.systems.velero.recovery_points.copies import VolumeCopies, key_of
@@ -37,9 +37,9 @@ from pytest_k8sha.systems.velero.volume_methods import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
     from pytest_k8sha.extension import Object
+    from pytest_k8sha.models.backups.claims import Claim
+    from pytest_k8sha.models.backups.objects import ClusterObjects
     from pytest_k8sha.systems.velero.installation import Installation
 
 _RECORDS = {COPIES_FILES: "PodVolumeBackup", MOVES_SNAPSHOTS: "DataUpload"}

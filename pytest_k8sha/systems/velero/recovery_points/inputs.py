@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.disaster_recovery.backup.coverage.changes import BackupInput, data_inputs
+from pytest_k8sha.checks.restore.coverage.changes import BackupInput, data_inputs
 from pytest_k8sha.extension import name_of, value_at
 from pytest_k8sha.systems.velero.installation import GROUP
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.disaster_recovery.backup.coverage.objects import is_redacted
-from pytest_k8sha.disaster_recovery.backup.coverage.stores import stores_of
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import Store
+from pytest_k8sha.checks.restore.coverage.stores import stores_of
 from pytest_k8sha.extension import name_of, value_at
+from pytest_k8sha.models.backups.objects import is_redacted
+from pytest_k8sha.models.backups.tools import Store
 from pytest_k8sha.systems.velero.installation import GROUP
 
 if TYPE_CHECKING:

@@ -23,10 +23,10 @@ from pytest_k8sha.systems.velero.recovery_points.copies import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
-    from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
-    from pytest_k8sha.disaster_recovery.backup.coverage.tools import Coverage
     from pytest_k8sha.extension import Object
+    from pytest_k8sha.models.backups.claims import Claim
+    from pytest_k8sha.models.backups.objects import ClusterObjects
+    from pytest_k8sha.models.backups.tools import Coverage
 
 _RESTORE_NAME = "velero.io/restore-name"
 

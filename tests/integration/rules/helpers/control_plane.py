@@ -12,8 +12,8 @@ from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.errors import ApiError, WaitTimeout
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.verdicts.denial import attribute
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.denial import attribute
 
 DEADLINE = 150.0
 CONTAINER = {"name": "main", "image": "registry.example.com/app:1"}

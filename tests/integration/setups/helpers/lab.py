@@ -15,8 +15,8 @@ from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.model import Run
-from pytest_k8sha.reports import load
-from pytest_k8sha.reports.model import Result
+from pytest_k8sha.results import load
+from pytest_k8sha.results.model import Result
 from tests.conftest import kept
 from tests.integration.helpers.commands import Home
 from tests.third_party import data

@@ -7,15 +7,15 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable
 from itertools import chain
 
+from pytest_k8sha.checks.availability.restarts.placement import Placement
+from pytest_k8sha.checks.availability.workloads.disruptions import budgets, updates
+from pytest_k8sha.checks.availability.workloads.pod_placement import replacements
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.rules.workloads.disruptions import budgets, updates
-from pytest_k8sha.rules.workloads.model import Inventory
-from pytest_k8sha.rules.workloads.pod_placement import replacements
-from pytest_k8sha.rules.workloads.restarts import next_pods
-from pytest_k8sha.rules.workloads.restarts.admission import Admission
-from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
-from pytest_k8sha.rules.workloads.restarts.placement import Placement
+from pytest_k8sha.models.restarts import next_pods
+from pytest_k8sha.models.restarts.admission import Admission
+from pytest_k8sha.models.restarts.lookup import Lookup
+from pytest_k8sha.models.workloads.model import Inventory
 from tests.integration.whatif.helpers.real_faults import QUOTA
 
 BUDGET, PLACEMENT, RESOURCES = "budget", "placement", "resources"

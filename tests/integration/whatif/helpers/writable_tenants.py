@@ -2,7 +2,7 @@
 
 import pytest
 
-from pytest_k8sha.rules.tenancy.tenant import Tenant
+from pytest_k8sha.models.tenants.tenant import Tenant
 
 
 def pytest_configure() -> None:

@@ -8,7 +8,7 @@ import pytest
 
 from pytest_k8sha.clusters.dependencies.declared import map_of
 from pytest_k8sha.clusters.dependencies.graph import DependencyMap
-from pytest_k8sha.rules.workloads.networking import unresolved_addresses
+from pytest_k8sha.models.routes import unresolved_addresses
 from tests.unit.dependency_sample import config_map, deployment, service
 
 SERVICES = [

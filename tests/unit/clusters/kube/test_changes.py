@@ -8,7 +8,7 @@ import pytest
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.fix import Fix
-from pytest_k8sha.reports.fixes.fix_text import command, ownership_warnings
+from pytest_k8sha.results.fixes.fix_text import command, ownership_warnings
 
 HELM = {"meta.helm.sh/release-name": "api", "meta.helm.sh/release-namespace": "shop"}
 TRACKING = "argocd.argoproj.io/tracking-id"

@@ -18,7 +18,7 @@ import pytest
 from pytest_k8sha.clusters.kube.client import Client
 from pytest_k8sha.clusters.kube.etcd import Etcd, EtcdAccess
 from pytest_k8sha.clusters.kube.kubeconfig import Context
-from pytest_k8sha.clusters.kube.transport import tls
+from pytest_k8sha.clusters.kube.transport import tls, tls_handshake
 from pytest_k8sha.clusters.kube.transport.connection import Connector
 from pytest_k8sha.clusters.providers.base import Listener
 from pytest_k8sha.clusters.providers.local.certs import Authority, write
@@ -26,7 +26,6 @@ from pytest_k8sha.core.errors import TransportError
 from pytest_k8sha.core.model import Impact, Run
 from pytest_k8sha.core.runtime import descriptors
 from pytest_k8sha.core.safety.guard import Guard
-from pytest_k8sha.faults.probes.clients import tls_handshake
 from pytest_k8sha.systems.etcd.gateway import Gateway, MemberGone
 
 

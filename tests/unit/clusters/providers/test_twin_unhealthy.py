@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from pytest_k8sha.checks.availability import cluster_state, unhealthy_objects
 from pytest_k8sha.clusters.providers.twin import origin, unhealthy
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads.health.state import ClusterState
-from pytest_k8sha.suites.availability import cluster_state, unhealthy_objects
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.models.diagnosis.state import ClusterState
 
 TAKEN = "2026-01-01T00:00:00Z"
 

@@ -7,8 +7,8 @@ import pytest
 
 from pytest_k8sha.clusters.providers.twin import placeholders
 from pytest_k8sha.clusters.usage import control_plane
-from pytest_k8sha.rules.lint.containers.shell import Command
-from pytest_k8sha.suites.twin.source_admission import SourceAdmission
+from pytest_k8sha.models.scripts.shell import Command
+from pytest_k8sha.plugin.twins.source_admission import SourceAdmission
 from pytest_k8sha.systems.cluster_autoscaler.lint_rules import _may_use_priorities
 from pytest_k8sha.systems.eks.pod_addresses import has_more_addresses
 from pytest_k8sha.systems.polaris.lint_rules import config_path

@@ -5,12 +5,12 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.charts import pods as upgraded_pods
+from pytest_k8sha.charts.real_pods.service_requests import container_behind
 from pytest_k8sha.core.kubernetes.objects import Object
-from pytest_k8sha.faults.service_tests.grpc_detection import find_probe
-from pytest_k8sha.rules.tenancy.failure_state import object_summary
-from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
-from pytest_k8sha.systems.helm.upgrades import pods as upgraded_pods
-from pytest_k8sha.systems.helm.upgrades.real_pods.service_requests import container_behind
+from pytest_k8sha.experiments.traffic.grpc_detection import find_probe
+from pytest_k8sha.models.diagnosis.failure_state import object_summary
+from pytest_k8sha.models.network.endpoints import Namespace, Pod
 from pytest_k8sha.whatif.change import endpoints
 
 METADATA = {"name": "web", "namespace": "shop", "labels": {"app": "web"}}

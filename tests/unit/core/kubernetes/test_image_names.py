@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.core.kubernetes.image_names import full_name, program_of, split_image
-from pytest_k8sha.rules.workloads.health import runs
+from pytest_k8sha.models.diagnosis import runs
 
 
 @pytest.mark.parametrize(

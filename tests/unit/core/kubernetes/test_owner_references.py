@@ -17,7 +17,7 @@ from pytest_k8sha.core.kubernetes.owners import (
     workload_of,
     workload_reference,
 )
-from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
+from pytest_k8sha.experiments.databases.pod_database import PodDatabase
 
 
 def pod_of(kind, name):

@@ -6,12 +6,12 @@ from types import SimpleNamespace
 
 import pytest
 
+from pytest_k8sha.checks.availability.workloads.pod_specs import images
 from pytest_k8sha.clusters.verbs import failures
-from pytest_k8sha.faults.service_tests import applied_workloads
-from pytest_k8sha.rules.lint.for_systems import network_addons
-from pytest_k8sha.rules.workloads.health import pods as pod_health
-from pytest_k8sha.rules.workloads.health.state import ClusterState
-from pytest_k8sha.rules.workloads.pod_specs import images
+from pytest_k8sha.experiments.traffic import applied_workloads
+from pytest_k8sha.lint.for_systems import network_addons
+from pytest_k8sha.models.diagnosis import pods as pod_health
+from pytest_k8sha.models.diagnosis.state import ClusterState
 from tests.unit.workload_sample import inventory, pods, workload
 
 

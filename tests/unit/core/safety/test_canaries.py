@@ -14,15 +14,15 @@ from pytest_k8sha.clusters.kube.discovery import Kind
 from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
 from pytest_k8sha.clusters.kube.transport.retries import Retries
 from pytest_k8sha.clusters.providers.twin.redaction import redact_all
+from pytest_k8sha.core.catalogue.declaration import spec_of
+from pytest_k8sha.core.catalogue.system_checks import checks_by_id
 from pytest_k8sha.core.errors import K8shaError, NotEvaluated
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.safety import free_text
-from pytest_k8sha.disaster_recovery.backup.plan import Plan
-from pytest_k8sha.rules.catalogue import spec_of
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.lint import linter, output
-from pytest_k8sha.rules.lint.sources.files import Text, Texts
-from pytest_k8sha.rules.system_checks import checks_by_id
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.backups.plan import Plan
+from pytest_k8sha.lint import linter, output
+from pytest_k8sha.lint.sources.files import Text, Texts
 from tests.canaries import TIMES, Canaries, set_ups
 
 OWNERS = sorted({name.partition("/")[0] for name in set_ups()})

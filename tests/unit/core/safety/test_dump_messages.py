@@ -10,7 +10,7 @@ import pytest
 
 from pytest_k8sha.core.safety import cluster_secrets
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.workloads.health.symptom import MESSAGE_LENGTH
+from pytest_k8sha.models.diagnosis.symptom import MESSAGE_LENGTH
 from tests.third_party import data
 
 DUMPS = ["gke-1.14", "k3s-1.32", "kurl-1.23", "openshift-aws", "openshift-azure"]

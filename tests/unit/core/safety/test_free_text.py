@@ -6,12 +6,12 @@ import json
 
 import pytest
 
+from pytest_k8sha.checks.availability.broken_workloads import failure_of
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.core.safety.secret_masks import Masks
-from pytest_k8sha.rules.lint import linter, output
-from pytest_k8sha.rules.lint.sources.files import Text, Texts
-from pytest_k8sha.rules.workloads.model import Inventory
-from pytest_k8sha.suites.availability.broken_workloads import failure_of
+from pytest_k8sha.lint import linter, output
+from pytest_k8sha.lint.sources.files import Text, Texts
+from pytest_k8sha.models.workloads.model import Inventory
 from tests.unit.workload_sample import pods, workload
 
 SECRET = "walrus"

@@ -13,7 +13,7 @@ import pytest
 import rfc8785
 from click.testing import CliRunner
 
-from pytest_k8sha import reports
+from pytest_k8sha import results as reports
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.core.runtime import garbage_collection
 from pytest_k8sha.core.safety import hash_chain, record_line

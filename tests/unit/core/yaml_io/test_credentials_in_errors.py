@@ -6,7 +6,7 @@ import pytest
 
 from pytest_k8sha.clusters.kube import kubeconfig, manifests
 from pytest_k8sha.core.errors import FileProblems
-from pytest_k8sha.disaster_recovery.backup.manifests import backup
+from pytest_k8sha.experiments.backups.manifests import backup
 
 SECRET = "apiVersion: v1\nkind: Secret\nmetadata: {name: a}\nstringData: "
 KUBECONFIG = "users:\n- name: a\n  user:\n    token: "

@@ -7,8 +7,8 @@ import pytest
 
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.notifications import receivers
-from pytest_k8sha.reports import exceptions
-from pytest_k8sha.reports.exceptions import exceptions_file
+from pytest_k8sha.results import exceptions
+from pytest_k8sha.results.exceptions import exceptions_file
 
 HEADER = "# reviewed by Zoë\r\nexceptions:\r\n"
 RULE = exceptions.Rule(

@@ -18,15 +18,15 @@ from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.core.yaml_io import tree
-from pytest_k8sha.disaster_recovery.backup.manifests import backup
 from pytest_k8sha.drills import files as drills
-from pytest_k8sha.faults.chaos import files as experiments
-from pytest_k8sha.rules.lint.engine import structure
-from pytest_k8sha.rules.lint.engine.finding import Report
-from pytest_k8sha.rules.lint.engine.shapes import Shape
-from pytest_k8sha.rules.lint.sources.objects import UNREADABLE
-from pytest_k8sha.rules.tenancy import template
-from pytest_k8sha.rules.tenancy.discovery import mapping
+from pytest_k8sha.experiments.backups.manifests import backup
+from pytest_k8sha.experiments.faults import files as experiments
+from pytest_k8sha.lint.engine import structure
+from pytest_k8sha.lint.engine.finding import Report
+from pytest_k8sha.lint.engine.shapes import Shape
+from pytest_k8sha.lint.sources.objects import UNREADABLE
+from pytest_k8sha.models.tenants import template
+from pytest_k8sha.models.tenants.discovery import mapping
 from pytest_k8sha.whatif.change import manifests as changes
 
 STORED_BACKUP = Path(__file__).parents[2] / "compat" / "stored" / "backup"

@@ -8,9 +8,9 @@ from pytest_k8sha.clusters import spec as fleet
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.errors import FileProblems
-from pytest_k8sha.disaster_recovery.continuity import bia
 from pytest_k8sha.drills import files as drills
-from pytest_k8sha.rules.tenancy.discovery import mapping
+from pytest_k8sha.models.impact_analysis import bia
+from pytest_k8sha.models.tenants.discovery import mapping
 
 
 def drill_text(drill_type="tabletop", step="{name: Decide, manual: {question: 'Fail over?'}}"):

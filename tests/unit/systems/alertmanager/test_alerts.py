@@ -13,10 +13,10 @@ from ci.generators import systems
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
-from pytest_k8sha.disaster_recovery.failover.plan import Alerts
-from pytest_k8sha.faults.probes.outage import Fault
-from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.failover.http_server import Request, Response, Server
+from pytest_k8sha.experiments.failover.plan import Alerts
+from pytest_k8sha.experiments.probes.outage import Fault
 from pytest_k8sha.systems.alertmanager.alert_watch import AlertWatch
 from pytest_k8sha.systems.alertmanager.checks import judge_notifications, judge_ready
 from pytest_k8sha.systems.alertmanager.client import Monitor, Silence

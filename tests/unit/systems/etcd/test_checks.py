@@ -10,18 +10,18 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pytest_k8sha.clusters.kube.etcd import EtcdMember, Status
-from pytest_k8sha.clusters.providers.base import Listener
-from pytest_k8sha.core import durations
-from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.faults.probes.clients.tls_handshake import Certificate, HandshakeResult
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability.control_plane import (
+from pytest_k8sha.checks.availability.control_plane import (
     certificates,
     control_plane_thresholds,
     etcd,
 )
+from pytest_k8sha.clusters.kube.etcd import EtcdMember, Status
+from pytest_k8sha.clusters.kube.transport.tls_handshake import Certificate, HandshakeResult
+from pytest_k8sha.clusters.providers.base import Listener
+from pytest_k8sha.core import durations
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.systems.etcd import member_checks
 from tests import detection
 

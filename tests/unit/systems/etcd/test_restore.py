@@ -27,14 +27,14 @@ from pytest_k8sha.core.errors import (
     WaitTimeout,
 )
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.backup.plan import EtcdPlan, Objectives
-from pytest_k8sha.faults.chaos import lock
-from pytest_k8sha.faults.probes.data_loss.loss import Loss
-from pytest_k8sha.faults.probes.data_loss.writes import Attempt, WriteOutcome
-from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.faults.probes.outage import Fault, Outage
-from pytest_k8sha.faults.probes.sample import RequestOutcome, Sample
-from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.backups.plan import EtcdPlan, Objectives
+from pytest_k8sha.experiments.faults import lock
+from pytest_k8sha.experiments.probes.interval import Interval
+from pytest_k8sha.experiments.probes.outage import Fault, Outage
+from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
+from pytest_k8sha.experiments.writes.data_loss.loss import Loss
+from pytest_k8sha.experiments.writes.data_loss.writes import Attempt, WriteOutcome
 from pytest_k8sha.systems.etcd import restore as drill
 from pytest_k8sha.systems.etcd import restore_checks as etcd
 from pytest_k8sha.systems.etcd import snapshot_time, trial, workloads

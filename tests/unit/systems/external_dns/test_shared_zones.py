@@ -9,7 +9,7 @@ from pytest_k8sha import Judge
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.rules.lint.containers.pods import Scope
+from pytest_k8sha.lint.containers.pods import Scope
 from pytest_k8sha.systems.external_dns import records
 from pytest_k8sha.systems.external_dns.checks import Publisher, judge_shared, judge_ttl
 from tests.load_balancer_samples import changed

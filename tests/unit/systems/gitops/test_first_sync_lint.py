@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from pytest_k8sha.rules.lint import linter
-from pytest_k8sha.rules.lint.sources import files
+from pytest_k8sha.lint import linter
+from pytest_k8sha.lint.sources import files
 from tests.unit.systems.gitops.sync_objects import (
     EXTERNAL_SECRET,
     HEALTH_CHECK,

@@ -8,7 +8,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from pytest_k8sha.disaster_recovery.failover.plan import Gate
+from pytest_k8sha.experiments.failover.plan import Gate
 from pytest_k8sha.systems.haproxy.arbiter import Arbiter, Memory
 
 RULES = Gate(

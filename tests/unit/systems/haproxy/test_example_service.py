@@ -21,7 +21,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, TransportError
 from pytest_k8sha.core.network import http_request
 from pytest_k8sha.core.runtime import processes
-from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
+from pytest_k8sha.experiments.failover.http_server import Request, Response, Server
 from pytest_k8sha.systems.haproxy.example.service import Service
 from pytest_k8sha.systems.haproxy.example.settings import Settings
 from tests.beside import served, soon

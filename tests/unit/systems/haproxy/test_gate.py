@@ -15,14 +15,10 @@ import pytest
 from pytest_k8sha.clusters.providers.local import ports
 from pytest_k8sha.core.network import http_request
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
-from pytest_k8sha.disaster_recovery.failover.mechanisms.base import (
-    MechanismFailed,
-    Status,
-    SwitchRefused,
-)
-from pytest_k8sha.disaster_recovery.failover.mechanisms.factory import mechanism
-from pytest_k8sha.disaster_recovery.failover.plan import Plan
+from pytest_k8sha.experiments.failover.http_server import Request, Response, Server
+from pytest_k8sha.experiments.failover.mechanisms.base import MechanismFailed, Status, SwitchRefused
+from pytest_k8sha.experiments.failover.mechanisms.factory import mechanism
+from pytest_k8sha.experiments.failover.plan import Plan
 from pytest_k8sha.systems.haproxy.controller import Gatekeeper
 from tests.beside import meanwhile, served, soon
 

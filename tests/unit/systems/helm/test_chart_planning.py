@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 import yaml
 
+from pytest_k8sha.charts.planning import cases
 from pytest_k8sha.core.errors import FileProblems, UsageError
 from pytest_k8sha.systems.helm.releases import chart_file
-from pytest_k8sha.systems.helm.upgrades.planning import cases
 from tests.chart_sources import commit, dependency, git, pack, write, write_chart
 
 

@@ -6,13 +6,13 @@ from dataclasses import replace
 
 import pytest
 
+from pytest_k8sha.charts import placeholders
 from pytest_k8sha.clusters.providers.local.nodes import manifest
 from pytest_k8sha.clusters.providers.local.options import LocalOptions
 from pytest_k8sha.core.kubernetes import node_affinity
 from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.systems.helm.releases import node_pools, simulation
-from pytest_k8sha.systems.helm.upgrades import placeholders
-from tests.unit.systems.helm.test_release_rules import obj, rendering
+from tests.unit.charts.test_release_rules import obj, rendering
 
 
 def labels_for(key, *requirements):

@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.lint.engine.shapes import Shape, from_openapi
-from pytest_k8sha.rules.lint.linter import lint
-from pytest_k8sha.rules.lint.sources import files
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.lint.engine.shapes import Shape, from_openapi
+from pytest_k8sha.lint.linter import lint
+from pytest_k8sha.lint.sources import files
 from pytest_k8sha.systems.istio import SYSTEM, checks
 from pytest_k8sha.systems.istio.cluster_rules import scope_of
 from pytest_k8sha.systems.istio.mesh_objects import mesh_of

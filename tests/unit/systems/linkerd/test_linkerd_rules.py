@@ -11,9 +11,9 @@ import yaml
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.kubernetes.patches import merge
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.lint.linter import lint
-from pytest_k8sha.rules.lint.sources import files
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.lint.linter import lint
+from pytest_k8sha.lint.sources import files
 from pytest_k8sha.systems import linkerd
 from pytest_k8sha.systems.linkerd import checks
 from pytest_k8sha.systems.linkerd.policy_evaluation import CONTROLLER

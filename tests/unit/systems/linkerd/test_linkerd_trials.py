@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.faults.meshes.mesh import MeshService
+from pytest_k8sha.experiments.meshes.mesh import MeshService
 from pytest_k8sha.systems.linkerd.service_meshes import COMPONENT, Linkerd
 from tests.unit.addon_clusters import answer, pod
 

@@ -10,7 +10,7 @@ import pytest
 
 from ci.generators import systems
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.systems.longhorn import recurring_jobs as longhorn_jobs
 
 LONGHORN = systems.load("longhorn")

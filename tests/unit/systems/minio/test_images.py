@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from pytest_k8sha.rules.lint.linter import lint
-from pytest_k8sha.rules.lint.sources import files
+from pytest_k8sha.lint.linter import lint
+from pytest_k8sha.lint.sources import files
 
 IMAGES = {
     "minio/minio:RELEASE.2025-01-20T14-49-07Z": True,

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from pytest_k8sha.checks.availability.networking.pod_access import route_to, temporary_volume
 from pytest_k8sha.clusters.kube.streaming.execute import ExecResult
 from pytest_k8sha.core.runtime import processes
-from pytest_k8sha.rules.workloads.networking.pod_access import route_to, temporary_volume
 from pytest_k8sha.systems.minio import client
 from pytest_k8sha.systems.minio.bucket import Bucket
 from pytest_k8sha.systems.minio.discovery import api_port, server_container

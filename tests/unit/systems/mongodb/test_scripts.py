@@ -10,10 +10,10 @@ from types import SimpleNamespace
 
 import pytest
 
+from pytest_k8sha.checks.restore.databases.dump_restore import INCOMPLETE, UNSUPPORTED
 from pytest_k8sha.core.runtime import processes
-from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED
-from pytest_k8sha.disaster_recovery.databases.engine import Login
-from pytest_k8sha.faults.probes.data_loss.stores import SqlRefused
+from pytest_k8sha.experiments.databases.engine import Login
+from pytest_k8sha.experiments.writes.data_loss.stores import SqlRefused
 from pytest_k8sha.systems.mongodb import transports
 from pytest_k8sha.systems.mongodb.dumps import SCRIPTS
 from tests.platforms import linux_scripts

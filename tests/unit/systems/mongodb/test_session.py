@@ -8,8 +8,8 @@ from types import SimpleNamespace
 import pytest
 
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.disaster_recovery.databases import discovery
-from pytest_k8sha.faults.probes.data_loss.stores import SqlRefused
+from pytest_k8sha.experiments.databases import discovery
+from pytest_k8sha.experiments.writes.data_loss.stores import SqlRefused
 from pytest_k8sha.systems.mongodb import replica_set, session
 from pytest_k8sha.systems.mongodb.dumps import DATABASE_ENGINES
 

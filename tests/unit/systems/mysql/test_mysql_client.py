@@ -7,11 +7,11 @@ import os
 
 import pytest
 
+from pytest_k8sha.checks.restore.databases.dump_restore import INCOMPLETE, UNSUPPORTED
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.runtime import processes
-from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED
-from pytest_k8sha.disaster_recovery.databases.engine import Login
-from pytest_k8sha.faults.probes.data_loss.stores import SqlRefused
+from pytest_k8sha.experiments.databases.engine import Login
+from pytest_k8sha.experiments.writes.data_loss.stores import SqlRefused
 from pytest_k8sha.systems.mysql.client import CONNECT, MysqlClient
 from pytest_k8sha.systems.mysql.dumps import INSPECT
 from tests.platforms import linux_scripts

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.disaster_recovery.databases import discovery
+from pytest_k8sha.experiments.databases import discovery
 from pytest_k8sha.systems.mysql.database_engines import MYSQL
 from pytest_k8sha.systems.mysql.state import State
 

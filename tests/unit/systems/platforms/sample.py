@@ -3,7 +3,7 @@
 from types import SimpleNamespace
 
 from pytest_k8sha.core.kubernetes.objects import name_of
-from tests.unit.rules.workloads.test_health import make
+from tests.unit.models.diagnosis.test_health import make
 
 GKE = "v1.33.4-gke.100"
 EKS = "v1.33.4-eks-1"

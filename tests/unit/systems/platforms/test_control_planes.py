@@ -5,15 +5,15 @@ from types import SimpleNamespace
 
 import pytest
 
+from pytest_k8sha.checks.availability.control_plane import api_servers, leader_election
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.faults.probes.cluster_health import lease_clock
-from pytest_k8sha.faults.probes.cluster_health.leader_leases import judge_leaders
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability.control_plane import api_servers, leader_election
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.probes.cluster_health import lease_clock
+from pytest_k8sha.experiments.probes.cluster_health.leader_leases import judge_leaders
 from pytest_k8sha.systems.etcd.snapshot_schedules import judge_schedules
-from tests.unit.rules.workloads.test_health import DAY, HOUR, NOW, ago, make
+from tests.unit.models.diagnosis.test_health import DAY, HOUR, NOW, ago, make
 from tests.unit.systems.platforms.sample import cluster_of
 
 

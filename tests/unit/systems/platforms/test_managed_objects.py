@@ -4,19 +4,19 @@ from types import SimpleNamespace
 
 import pytest
 
+from pytest_k8sha.checks.availability.networking.dns_advice import DnsAdvice
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.models.workloads import inventory
+from pytest_k8sha.models.workloads.managers import manager_of
+from pytest_k8sha.models.workloads.model import Workload
 from pytest_k8sha.plugin.fixture_support import inline_checks
 from pytest_k8sha.plugin.recording.managed_objects import ManagedObjects
-from pytest_k8sha.rules.workloads import inventory
-from pytest_k8sha.rules.workloads.managers import manager_of
-from pytest_k8sha.rules.workloads.model import Workload
-from pytest_k8sha.suites.availability.networking.dns_advice import DnsAdvice
 from tests.unit import workload_sample as sample
-from tests.unit.rules.workloads.test_health import make
+from tests.unit.models.diagnosis.test_health import make
 from tests.unit.systems.platforms.sample import (
     EKS,
     EKS_ADD_ON,

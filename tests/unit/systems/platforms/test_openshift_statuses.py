@@ -2,11 +2,11 @@
 
 import pytest
 
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability import cluster_state, unhealthy_objects
+from pytest_k8sha.checks.availability import cluster_state, unhealthy_objects
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.systems.prometheus import checks as prometheus
-from tests.unit.rules.workloads.test_health import conditions, make, problems_of, state_of
-from tests.unit.rules.workloads.test_health_statuses import summary
+from tests.unit.models.diagnosis.test_health import conditions, make, problems_of, state_of
+from tests.unit.models.diagnosis.test_health_statuses import summary
 from tests.unit.systems.platforms.sample import cluster_of
 
 OLM = "operators.coreos.com/v1alpha1"

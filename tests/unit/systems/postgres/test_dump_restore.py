@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
+from pytest_k8sha.checks.restore.databases.dump_restore import INCOMPLETE, UNSUPPORTED
+from pytest_k8sha.checks.restore.databases.scratch_pod import load_errors
 from pytest_k8sha.clusters.kube.streaming.execute import ExecResult
 from pytest_k8sha.core.runtime import processes
-from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED
-from pytest_k8sha.disaster_recovery.backup.databases.scratch_pod import load_errors
 from pytest_k8sha.systems.postgres import scratch
 from pytest_k8sha.systems.postgres.transactions import LONGEST_TRANSACTION, WRAPAROUND, Transactions
 from tests.platforms import linux_scripts

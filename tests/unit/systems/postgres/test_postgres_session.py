@@ -9,9 +9,9 @@ from typing import Any, cast
 import pytest
 
 from pytest_k8sha.core.runtime import processes
-from pytest_k8sha.disaster_recovery.databases import discovery
-from pytest_k8sha.disaster_recovery.databases.engine import Login, Replication
-from pytest_k8sha.faults.probes.data_loss.stores import SqlRefused
+from pytest_k8sha.experiments.databases import discovery
+from pytest_k8sha.experiments.databases.engine import Login, Replication
+from pytest_k8sha.experiments.writes.data_loss.stores import SqlRefused
 from pytest_k8sha.systems.cloudnativepg.failover_settings import SYNCHRONOUS, with_settings
 from pytest_k8sha.systems.postgres.database import ENGINE
 from pytest_k8sha.systems.postgres.psql import CONNECT, Psql

@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
+from pytest_k8sha.checks.restore.databases.scratch_pod import load_errors
 from pytest_k8sha.clusters.kube.streaming.execute import ExecResult
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.runtime import processes
-from pytest_k8sha.disaster_recovery.backup.databases.scratch_pod import load_errors
 from pytest_k8sha.systems.postgres import scratch
 from pytest_k8sha.systems.postgres.session import PostgresSession
 

@@ -9,7 +9,7 @@ import pytest
 from pydantic import ValidationError
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
+from pytest_k8sha.models.backups.objects import ClusterObjects
 from pytest_k8sha.systems.postgres.recovery import data_directory, pgbackrest
 from pytest_k8sha.systems.postgres.recovery.archive import WAL_OBJECT, BaseBackup
 from pytest_k8sha.systems.postgres.recovery.diagnosis import WalReplay, find_defect

@@ -5,9 +5,9 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from pytest_k8sha.rules.lint.engine.finding import LintFinding
-from pytest_k8sha.rules.lint.linter import lint
-from pytest_k8sha.rules.lint.sources import files
+from pytest_k8sha.lint.engine.finding import LintFinding
+from pytest_k8sha.lint.linter import lint
+from pytest_k8sha.lint.sources import files
 
 
 def findings(*documents: Any) -> list[LintFinding]:

@@ -13,7 +13,7 @@ from pydantic import ValidationError
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.spec import from_options
 from pytest_k8sha.core.errors import Inconclusive, UsageError
-from pytest_k8sha.faults.probes.metric_sources import MetricsServer
+from pytest_k8sha.experiments.probes.metric_sources import MetricsServer
 from pytest_k8sha.systems.prometheus import peaks
 from tests.beside import served
 

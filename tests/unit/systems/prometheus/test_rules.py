@@ -9,8 +9,8 @@ import yaml
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pytest_k8sha.rules.lint.linter import lint
-from pytest_k8sha.rules.lint.sources import files
+from pytest_k8sha.lint.linter import lint
+from pytest_k8sha.lint.sources import files
 from tests.unit.systems.prometheus.linting import codes, custom, findings, rule_object
 from tests.unit.systems.prometheus.rule_cases import GOOD_RULES, MISLEADING, NEVER_FIRING, REJECTED
 

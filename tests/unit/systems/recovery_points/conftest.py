@@ -1,8 +1,8 @@
 import pytest
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.rules.tenancy.network.rules import Rules
-from tests.unit.rules.workloads.test_health import NOW
+from pytest_k8sha.models.network.rules import Rules
+from tests.unit.models.diagnosis.test_health import NOW
 
 
 @pytest.fixture(autouse=True)

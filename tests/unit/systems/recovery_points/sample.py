@@ -3,13 +3,13 @@
 import base64
 from types import SimpleNamespace
 
+from pytest_k8sha.checks.restore.coverage.changes import by_changes
+from pytest_k8sha.checks.restore.coverage.survival import by_store
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.objects import group_of, name_of
-from pytest_k8sha.disaster_recovery.backup.coverage.changes import by_changes
-from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim, Content
-from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
-from pytest_k8sha.disaster_recovery.backup.coverage.survival import by_store
-from tests.unit.rules.workloads.test_health import DAY, ago, make
+from pytest_k8sha.models.backups.claims import Claim, Content
+from pytest_k8sha.models.backups.objects import ClusterObjects
+from tests.unit.models.diagnosis.test_health import DAY, ago, make
 
 YEAR = 365 * DAY
 MINIO_URL = "http://minio.shop.svc:9000"

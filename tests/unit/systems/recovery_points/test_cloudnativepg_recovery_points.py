@@ -5,9 +5,9 @@ from functools import partial
 import pytest
 
 from pytest_k8sha.clusters.providers.twin.redaction import redact
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import State, Survives
+from pytest_k8sha.models.backups.tools import State, Survives
 from pytest_k8sha.systems.cloudnativepg.backup_tools import BACKUP_TOOLS
-from tests.unit.rules.workloads.test_health import HOUR, ago, make
+from tests.unit.models.diagnosis.test_health import HOUR, ago, make
 from tests.unit.systems.recovery_points.sample import (
     MINIO_URL,
     YEAR,

@@ -5,10 +5,10 @@ from functools import partial
 import pytest
 
 from pytest_k8sha.clusters.providers.twin.redaction import redact
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import THEN_BACK_UP, State
+from pytest_k8sha.models.backups.tools import THEN_BACK_UP, State
 from pytest_k8sha.systems.k8up.backends import Backend
 from pytest_k8sha.systems.k8up.backup_tools import BACKUP_TOOLS
-from tests.unit.rules.workloads.test_health import DAY, HOUR, ago, make
+from tests.unit.models.diagnosis.test_health import DAY, HOUR, ago, make
 from tests.unit.systems.recovery_points.sample import (
     MINIO_URL,
     YEAR,

@@ -6,11 +6,11 @@ from functools import partial
 import pytest
 
 from pytest_k8sha.clusters.providers.twin.redaction import redact
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import THEN_BACK_UP, State, Survives
+from pytest_k8sha.models.backups.tools import THEN_BACK_UP, State, Survives
 from pytest_k8sha.systems.velero.backup_tools import BACKUP_TOOLS
 from pytest_k8sha.systems.velero.template import LEFT_OUT
-from tests.unit.rules.lint.test_stateful import findings
-from tests.unit.rules.workloads.test_health import HOUR, ago, make
+from tests.unit.lint.test_stateful import findings
+from tests.unit.models.diagnosis.test_health import HOUR, ago, make
 from tests.unit.systems.recovery_points.sample import (
     MINIO_URL,
     YEAR,

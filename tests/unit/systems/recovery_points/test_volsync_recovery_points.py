@@ -6,9 +6,9 @@ import pytest
 
 from pytest_k8sha.clusters.providers.twin.redaction import redact
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import State, Survives
+from pytest_k8sha.models.backups.tools import State, Survives
 from pytest_k8sha.systems.volsync.backup_tools import BACKUP_TOOLS
-from tests.unit.rules.workloads.test_health import DAY, HOUR, NOW, ago, make
+from tests.unit.models.diagnosis.test_health import DAY, HOUR, NOW, ago, make
 from tests.unit.systems.recovery_points.sample import (
     MINIO_URL,
     YEAR,

@@ -7,8 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from pytest_k8sha.checks.restore.databases.dump_restore import INCOMPLETE, UNSUPPORTED
 from pytest_k8sha.core.runtime import processes
-from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED
 from pytest_k8sha.systems.redis import dumps
 from tests.platforms import linux_scripts
 

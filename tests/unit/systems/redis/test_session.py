@@ -9,10 +9,10 @@ import pytest
 
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.runtime import processes
-from pytest_k8sha.disaster_recovery.databases import discovery
-from pytest_k8sha.disaster_recovery.databases.engine import Login, Server, Status
-from pytest_k8sha.faults.probes.data_loss.stores import SqlRefused
-from pytest_k8sha.faults.probes.data_loss.writes import Record
+from pytest_k8sha.experiments.databases import discovery
+from pytest_k8sha.experiments.databases.engine import Login, Server, Status
+from pytest_k8sha.experiments.writes.data_loss.stores import SqlRefused
+from pytest_k8sha.experiments.writes.data_loss.writes import Record
 from pytest_k8sha.systems.redis.client import LOGIN, parse_reply, password_sources
 from pytest_k8sha.systems.redis.database import DATABASE_ENGINES, RedisDatabase, down_after
 from pytest_k8sha.systems.redis.session import RedisSession, Shard

@@ -7,7 +7,7 @@ import pytest
 from botocore.stub import Stubber
 
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
+from pytest_k8sha.experiments.backups.plan import ApplicationPlan
 from pytest_k8sha.systems.s3.bucket import _DEFAULT_SESSION_LOCK
 from pytest_k8sha.systems.s3.dump_buckets import S3Dumps
 from tests.integration.helpers.s3 import use_credentials

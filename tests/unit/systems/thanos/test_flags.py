@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.rules.lint.containers.cluster_check import templates
-from pytest_k8sha.rules.workloads.model import Inventory, Workload
-from pytest_k8sha.rules.workloads.resource_checks import resource_rule_of
+from pytest_k8sha.lint.containers.cluster_check import templates
+from pytest_k8sha.models.workloads.model import Inventory, Workload
+from pytest_k8sha.models.workloads.resource_checks import resource_rule_of
 from pytest_k8sha.systems.thanos import checks
 from tests.unit.systems.prometheus.linting import codes, custom
 from tests.unit.systems.thanos.flag_cases import BUCKET, DOES_NOT_START

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from pytest_k8sha.rules.lint import linter
-from pytest_k8sha.rules.lint.sources import files
+from pytest_k8sha.lint import linter
+from pytest_k8sha.lint.sources import files
 
 WORKLOAD = """
 apiVersion: apps/v1

@@ -13,11 +13,11 @@ from typing import Any
 import pytest
 
 from ci.generators import systems
+from pytest_k8sha.checks.restore.schedules import allowed_age
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.backup.schedules import allowed_age
-from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.systems.cloudnativepg import checks as cnpg_backups
 from pytest_k8sha.systems.longhorn import recurring_jobs as longhorn_jobs
 from pytest_k8sha.systems.velero import archive, volumes

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
+from pytest_k8sha.checks.restore.coverage import checks as coverage
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import Coverage, State, Store, Survives
-from pytest_k8sha.suites.restore import coverage
-from tests.unit.disaster_recovery.backup.test_recovery_points import result_of, server
-from tests.unit.rules.workloads.test_health import NOW
+from pytest_k8sha.models.backups.tools import Coverage, State, Store, Survives
+from tests.unit.checks.restore.test_recovery_points import result_of, server
+from tests.unit.models.diagnosis.test_health import NOW
 from tests.unit.systems.velero.test_root_causes import velero
 
 HOME = "/var/lib/postgresql"

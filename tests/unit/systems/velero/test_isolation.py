@@ -8,23 +8,20 @@ from types import SimpleNamespace
 import pytest
 from pydantic import ValidationError
 
+from pytest_k8sha.checks.undo_handlers import WAYS
 from pytest_k8sha.clusters.cleanup import undo_names
 from pytest_k8sha.clusters.kube.discovery import Kind
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.core.model import LABEL_RUN, ObjectRef, Verdict
-from pytest_k8sha.disaster_recovery.backup import real_restores
-from pytest_k8sha.disaster_recovery.backup.isolation import enforcement, namespaces, policies
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.tenancy.network import policy
-from pytest_k8sha.rules.tenancy.network.endpoints import Address, Namespace, Pod
-from pytest_k8sha.rules.tenancy.network.evaluate import Evaluator
-from pytest_k8sha.rules.tenancy.network.probing.connectivity_matrix import (
-    ConnectionOutcome,
-    ProbeResult,
-)
-from pytest_k8sha.suites.undo_handlers import WAYS
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.backups import real_restores
+from pytest_k8sha.experiments.backups.isolation import enforcement, namespaces, policies
+from pytest_k8sha.models.network import policy
+from pytest_k8sha.models.network.connectivity_matrix import ConnectionOutcome, ProbeResult
+from pytest_k8sha.models.network.endpoints import Address, Namespace, Pod
+from pytest_k8sha.models.network.evaluate import Evaluator
 from pytest_k8sha.systems.velero import restore_request, trial_restore, volumes
 from tests.unit.addon_clusters import network_policy, resource
 from tests.unit.velero_backups import CLAIM, stored, wanted

@@ -7,7 +7,7 @@ from http.client import HTTPConnection
 
 import pytest
 
-from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan
+from pytest_k8sha.experiments.backups.plan import ObjectStorePlan
 from pytest_k8sha.systems.velero import private_store
 
 ARCHIVE = "backups/night/night.tar.gz"

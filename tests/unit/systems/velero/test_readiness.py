@@ -7,8 +7,8 @@ from types import SimpleNamespace
 import pytest
 
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.disaster_recovery.backup.namespaces.backup import choose_method
-from pytest_k8sha.disaster_recovery.backup.namespaces.method import BackupFailed, RestoreFailed
+from pytest_k8sha.experiments.backups.namespaces.backup import choose_method
+from pytest_k8sha.experiments.backups.namespaces.method import BackupFailed, RestoreFailed
 from pytest_k8sha.systems.velero import readiness
 
 LOCATION = "BackupStorageLocation"

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.disaster_recovery.backup.coverage.tools import THEN_BACK_UP
-from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.models.backups.tools import THEN_BACK_UP
 from pytest_k8sha.systems.velero.scope import check_scope
-from tests.unit.disaster_recovery.backup.test_recovery_points import (
+from tests.unit.checks.restore.test_recovery_points import (
     DB,
     MINIO,
     cluster_of,
@@ -16,7 +16,7 @@ from tests.unit.disaster_recovery.backup.test_recovery_points import (
     result_of,
     server,
 )
-from tests.unit.rules.workloads.test_health import NOW, make
+from tests.unit.models.diagnosis.test_health import NOW, make
 
 
 @pytest.fixture(autouse=True)

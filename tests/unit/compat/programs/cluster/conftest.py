@@ -9,8 +9,8 @@ from pydantic import BaseModel
 from pytest_k8sha import Impact, Persona, Tenant, nonce
 from pytest_k8sha.clusters.cleanup.undo import Undo
 from pytest_k8sha.clusters.providers.base import ClusterState
+from pytest_k8sha.experiments.faults.engine import Candidates, Observation, Target
 from pytest_k8sha.extension import StorageHealthRule, begin_fault, end_fault
-from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Target
 
 HERE = Path(__file__).parent
 

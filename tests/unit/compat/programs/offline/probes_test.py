@@ -19,7 +19,7 @@ from pytest_k8sha import (
     check,
     experiment_spec,
 )
-from pytest_k8sha.faults.probes.data_loss.stores import DbApi, SqlStore
+from pytest_k8sha.experiments.writes.data_loss.stores import DbApi, SqlStore
 
 
 class Shop(BaseHTTPRequestHandler):

@@ -1,0 +1,4 @@
+"""Checks whether a running workload would start again.
+
+Start with `checks`.
+"""

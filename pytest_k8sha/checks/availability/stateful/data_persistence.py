@@ -1,0 +1,312 @@
+"""A workload's data survives the replacement of its pod. The check writes a marker file into the data directory,
+deletes the pod, and reads the marker from the replacement."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, suppress
+from dataclasses import asdict, dataclass
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.checks.availability import control_sets
+from pytest_k8sha.checks.availability.disruptions.pod_loss import (
+    PodTarget,
+    await_replicas,
+    choose_targets,
+    confirmed_targets,
+    experiment,
+    report_untouched,
+)
+from pytest_k8sha.clusters.cleanup import undo
+from pytest_k8sha.clusters.cleanup.undo_names import MARK
+from pytest_k8sha.clusters.kube.streaming.execute import execute
+from pytest_k8sha.core.catalogue.declaration import Cause, check
+from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, RequestError
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted
+from pytest_k8sha.core.kubernetes.selectors import required_labels
+from pytest_k8sha.core.kubernetes.storage import claim_template_names
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.experiments.probes.cluster_health.state_recorder import StateRecorder
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.core.verdicts.judge import Judge
+    from pytest_k8sha.experiments.probes.traffic_thresholds import Thresholds, TrialThreshold
+    from pytest_k8sha.models.workloads.model import Inventory, Workload
+
+DATA_ANNOTATION = "k8sha.dev/data"
+"""The pod template annotation that names the workload's data directory. Without it, every mount path of a
+PersistentVolumeClaim is tested."""
+
+CLAIM = "persistentVolumeClaim"
+
+WRITE, READ, REMOVE = 'printf %s "$1" > "$2"', '[ ! -e "$2" ] || cat < "$2"', 'rm -f -- "$2"'
+"""Scripts for the container's own shell. ``$1`` is the marker and ``$2`` the file."""
+
+
+@dataclass(frozen=True)
+class DataFolder:
+    """A data directory in a container of a workload's pods. ``lies`` describes the volume that backs it."""
+
+    namespace: str
+    labels: str
+    container: str
+    folder: str
+    lies: str
+
+    def run(self, cluster: Cluster, pod: str, script: str, marker: str) -> str:
+        """Returns the output of a script in one pod. Raises `Inconclusive` if it fails, or there is no shell."""
+        command = ["sh", "-c", script, "sh", marker, f"{self.folder}/.{marker}"]
+        try:
+            result = execute(cluster.client, pod, self.namespace, command, container=self.container)
+        except ApiError as error:
+            raise Inconclusive(
+                f"no command can be run in {self.container} of {pod}: {error.message[:200]}"
+            ) from error
+
+        if result.code:
+            raise Inconclusive(
+                f"{self.folder} in {self.container} of {pod}: {result.stderr.strip()[:200]}"
+            )
+        return result.stdout
+
+
+def places(workload: Workload) -> Iterator[DataFolder]:
+    """Yields the data directories of a workload, from its annotation or else from the mounts of its claims."""
+    volume_types = _volume_types(workload)
+    mounts = {container["name"]: _mounts_of(container) for container in workload.containers}
+
+    folders = []
+    annotated = workload.annotations.get(DATA_ANNOTATION, "").rstrip("/")
+    if annotated:
+        folders.append((_container_with(annotated, mounts), annotated))
+    else:
+        for container, volume_by_path in mounts.items():
+            for path, volume in volume_by_path.items():
+                if volume_types.get(volume) == CLAIM:
+                    folders.append((container, path))
+
+    selector = required_labels(workload.spec["selector"])
+    labels = ",".join(f"{key}={value}" for key, value in selector.items())
+    for container, folder in folders:
+        backing = _describe_volume(folder, mounts[container], volume_types)
+        yield DataFolder(workload.namespace, labels, container, folder, backing)
+
+
+def _volume_types(workload: Workload) -> dict[str, str]:
+    """Returns the type of each volume of the pods, such as emptyDir, by name."""
+    types = {}
+    for volume in workload.pod.get("volumes") or []:
+        # Besides its name, a volume has one field, which is named after its type.
+        fields = [key for key in volume if key != "name"]
+        types[volume["name"]] = fields[0] if fields else ""
+
+    for name in claim_template_names(workload.spec):
+        types[name] = CLAIM
+    return types
+
+
+def _mounts_of(container: Object) -> dict[str, str]:
+    """Returns the name of the volume at each mount path."""
+    mounts = container.get("volumeMounts") or []
+    return {mount["mountPath"].rstrip("/"): mount["name"] for mount in mounts}
+
+
+def _container_with(folder: str, mounts: Mapping[str, Mapping[str, str]]) -> str:
+    """Returns the first container that has the folder on a volume, or else the first container."""
+    for container, paths in mounts.items():
+        if any(_is_below(folder, path) for path in paths):
+            return container
+    return next(iter(mounts))
+
+
+def _describe_volume(folder: str, mounts: Mapping[str, str], types: Mapping[str, str]) -> str:
+    """Describes the volume that holds a folder, such as ``emptyDir cache``."""
+    paths = [path for path in mounts if _is_below(folder, path)]
+    if not paths:
+        return "the container's own files"
+
+    # Mounts can be nested, and the innermost holds the folder.
+    volume = mounts[max(paths, key=len)]
+    return f"{types.get(volume)} {volume}"
+
+
+def _is_below(folder: str, path: str) -> bool:
+    return f"{folder}/".startswith(f"{path}/")
+
+
+def remove_marker(cluster: Cluster, undo_entry: Mapping[str, Any]) -> None:
+    """Removes a marker from every pod that may have it, given the journal entry of `undo.begin`. Idempotent."""
+    location = DataFolder(**undo_entry["place"])
+    for pod in cluster.resource("v1", "Pod").list(location.namespace, labels=location.labels):
+        is_running = (pod.get("status") or {}).get("phase") == "Running"
+        if is_running and not is_being_deleted(pod):
+            location.run(cluster, pod["metadata"]["name"], REMOVE, str(undo_entry["word"]))
+
+
+@check(
+    "AVL-VOL-002",
+    "The data of a workload is still there after its pod is replaced",
+    severity="critical",
+    impact="disrupt",
+    why="A claim that is not mounted at the data directory stores nothing, and the data is lost with the pod.",
+    remedy="First copy the data to the claim, because the change restarts the pod. Then mount the claim at the "
+    "directory that the workload writes to.",
+    controls=control_sets.RECOVERY,
+    requires=["nodes:real"],
+    causes=[
+        Cause(
+            "data-lost-with-pod",
+            "maintenance",
+            "{object} did not get the data back after a pod was replaced",
+        )
+    ],
+)
+def check_data_persistence(
+    cluster: Cluster, current_inventory: Inventory, thresholds: Thresholds, judge: Judge
+) -> None:
+    """The check writes a small file into a workload's data directory, deletes the pod, and reads the
+    file in the new pod. The data directory is the mount path of a claim, or the value of the pod
+    template annotation `k8sha.dev/data`. The container needs a shell. The file is recorded in the
+    journal and removed afterwards.
+
+    A node-local volume binds its pod to that node. The check does not test that a claim survives
+    the loss of its node.
+    """
+    check_data_after_restart(cluster, judge, current_inventory, thresholds["storage"])
+
+
+def check_data_after_restart(
+    cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold
+) -> None:
+    """Deletes one pod of each workload that has data, and checks that the replacement can read what the pod wrote.
+
+    Raises `NotEvaluated` if no workload has data.
+    """
+    with_data = [workload for workload in inventory.scalable if any(places(workload))]
+    if not with_data:
+        raise NotEvaluated(
+            f"no workload has a claim, or names its data directory in the annotation {DATA_ANNOTATION}"
+        )
+
+    candidates = []
+    for target in choose_targets(inventory):
+        for location in places(target.workload):
+            candidates.append((target, location))
+    report_untouched(judge, with_data, [target for target, _ in candidates])
+    if not candidates:
+        return
+
+    marker = nonce("k8sha-mark")
+    with ExitStack() as stack, StateRecorder(cluster) as recorder:
+        marked = []
+        for target, location in candidates:
+            if _write_marker(cluster, judge, stack, target, location, marker):
+                marked.append((target, location))
+        if not marked:
+            return
+
+        # A pod with several data directories is deleted once.
+        deleted = list(dict.fromkeys(target for target, _ in marked))
+        before = recorder.last
+        for target in deleted:
+            target.record_pod(before)
+
+        removal = experiment(cluster, "data", "delete", deleted, threshold)
+        with removal.judged(judge):
+            deleted = confirmed_targets(judge, deleted, removal.report.targets)
+            await_replicas(recorder, deleted, "delete", threshold.within)
+
+        for target, location in marked:
+            if target not in deleted:
+                continue
+
+            ready = recorder.last.ready(target.workload)
+            replacements = [pod.name for pod in ready if pod.uid not in before.pods]
+            if replacements:
+                _judge_marker(cluster, judge, target, location, replacements[0], marker)
+            else:
+                _report_not_replaced(judge, target, recorder, threshold)
+
+
+def _report_not_replaced(
+    judge: Judge, target: PodTarget, recorder: StateRecorder, threshold: TrialThreshold
+) -> None:
+    problem = f"{target.name} was deleted, and no replacement became ready"
+    troubles = {pod.trouble for pod in recorder.last.of(target.workload) if pod.trouble}
+    if troubles:
+        problem = f"{problem}: {'; '.join(sorted(troubles))}"
+
+    judge.failed(
+        target.workload,
+        seen=problem,
+        rule=f"a replacement pod is ready and reads the data within {threshold.within:g} s ({threshold.source})",
+        remedy="see the events of the new pod: its volume may be attached elsewhere, or be local to one node",
+        code="pod-not-replaced",
+    )
+
+
+def _write_marker(
+    cluster: Cluster,
+    judge: Judge,
+    stack: ExitStack,
+    target: PodTarget,
+    location: DataFolder,
+    marker: str,
+) -> bool:
+    """Records the marker's removal in the journal, then writes the marker. Returns False if the write fails."""
+    undo_entry: Object = {"of": MARK, "place": asdict(location), "word": marker}
+    subject = f"{target.workload}: {location.folder}"
+    entry_id = undo.begin(cluster, subject, undo_spec=undo_entry)
+
+    def clean_up() -> None:
+        try:
+            remove_marker(cluster, undo_entry)
+        except (Inconclusive, RequestError) as error:
+            judge.inconclusive(
+                subject,
+                f"the marker file .{marker} was not removed: {error}",
+                about=target.workload,
+            )
+        else:
+            undo.end(cluster, entry_id)
+
+    try:
+        location.run(cluster, target.name, WRITE, marker)
+    except (Inconclusive, RequestError) as error:
+        judge.inconclusive(target.workload, f"could not write to its data directory: {error}")
+        try:
+            with suppress(Inconclusive):  # if no command can run, nothing was written
+                # A lost response or a partial write may have left it.
+                remove_marker(cluster, undo_entry)
+        except RequestError:
+            return False  # the journal keeps the entry
+
+        undo.end(cluster, entry_id)
+        return False
+
+    stack.callback(clean_up)
+    return True
+
+
+def _judge_marker(
+    cluster: Cluster, judge: Judge, target: PodTarget, location: DataFolder, new: str, marker: str
+) -> None:
+    """Checks that the replacement pod, ``new``, can read the marker."""
+    try:
+        content = location.run(cluster, new, READ, marker)
+    except (Inconclusive, RequestError) as error:
+        judge.inconclusive(target.workload, str(error))
+        return
+    judge.that(
+        content == marker,
+        target.workload,
+        seen=f"the file that {target.name} wrote to {location.folder} is "
+        f"{'present' if content == marker else 'missing'} in {new}; "
+        f"that directory is on {location.lies}",
+        rule="data that a pod wrote is available to its replacement",
+        remedy="first copy the data to the claim, because the change restarts the pod and an emptyDir and the "
+        "container's own files are lost with it; then mount the claim at the data directory",
+        code="data-not-persisted",
+    )

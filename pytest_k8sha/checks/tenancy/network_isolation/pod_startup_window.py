@@ -1,0 +1,204 @@
+"""Checks isolation while a pod starts: the policies exist, and a new pod immediately sends or receives traffic.
+
+The API guarantees that a new pod is isolated before it starts, while allowed connections may only work later
+(https://kubernetes.io/docs/concepts/services-networking/network-policies/#pod-lifecycle).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from concurrent.futures import ThreadPoolExecutor
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.checks.tenancy import controls
+from pytest_k8sha.checks.tenancy.network_isolation import network_policies
+from pytest_k8sha.checks.tenancy.network_isolation.convergence import probe_timeout_after, settle
+from pytest_k8sha.checks.tenancy.network_isolation.new_pods import (
+    Attempt,
+    Pairs,
+    probe_egress_at_start,
+    probe_ingress_at_start,
+)
+from pytest_k8sha.checks.tenancy.network_isolation.survey import (
+    LIFTED_DEADLINE,
+    Rules,
+    Survey,
+    allow_all,
+    remove_allow_all,
+)
+from pytest_k8sha.core.catalogue.declaration import Cause, check
+from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.core.verdicts.judge import about
+from pytest_k8sha.experiments.connections.probing.probe_pods import CONTROL, LABEL
+from pytest_k8sha.models.network.connectivity_matrix import Ask, Listener, cells
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.verdicts.judge import Judge
+
+REPEATS = 2
+"""The number of new client pods on each node. There is one new server pod."""
+
+
+@check(
+    "TEN-NET-009",
+    "A new pod and its neighbours are isolated from each other from the first packet",
+    severity="high",
+    impact="exercise",
+    promises=["network"],
+    why="Where rules are programmed after the pod has started, an attacker needs only to start pods.",
+    remedy="Use a network plugin that programs the rules before the pod's network is ready.",
+    controls=controls.NETWORK_SEGMENTATION,
+    requires=["nodes:real"],
+    causes=[Cause("policies-enforced-late")],
+)
+def check_window(survey: Survey, judge: Judge) -> None:
+    """Client pods that start while the policies exist connect immediately. Running probes connect to
+    new server pods over TCP and UDP every 50 ms, from the moment that the API shows their IP. The
+    positive control repeats this with the policies lifted. TEN-NET-009 tests connections that the
+    policies at both ends deny, and TEN-NET-014 those that only the new pod's policies deny. If the
+    network applies policies after a pod starts, a tenant can declare that its pods wait before they
+    connect (`startDelay`).
+    """
+    network_policies.name_unevaluated(judge, survey)
+    judge_window(judge, survey)
+
+
+def judge_window(judge: Judge, survey: Survey) -> None:
+    """New pods of a tenant and the pods of its neighbours must not reach each other: both have policies."""
+    pairs = [
+        (namespace, other)
+        for namespace in survey.owner
+        for other in survey.owner
+        if namespace != other
+    ]
+    _judge_startup(judge, survey, leaving=pairs, coming=pairs)
+
+
+@check(
+    "TEN-NET-014",
+    "A new pod is isolated from its first packet, even where only its own policies apply",
+    severity="medium",
+    impact="exercise",
+    why="Most of what a pod can reach, and most of what can reach it, has no policy of its own.",
+    remedy="Use a network plugin that programs the rules before the pod starts, which kind's kindnet does not; else "
+    "let an init container wait.",
+    controls=controls.NETWORK_SEGMENTATION,
+    requires=["nodes:real"],
+    causes=[Cause("policies-enforced-late")],
+)
+def check_alone(survey: Survey, judge: Judge) -> None:
+    """Client pods that start while the policies exist connect immediately. Running probes connect to
+    new server pods over TCP and UDP every 50 ms, from the moment that the API shows their IP. The
+    positive control repeats this with the policies lifted. TEN-NET-009 tests connections that the
+    policies at both ends deny, and TEN-NET-014 those that only the new pod's policies deny. If the
+    network applies policies after a pod starts, a tenant can declare that its pods wait before they
+    connect (`startDelay`).
+
+    An attacker might guess a pod's IP before the API shows it. That is not tested.
+
+    A network plugin that learns about a pod from its status allows the first packets if the other
+    end has no policy. kindnet, the default of kind, behaves like this, so the check fails there
+    for pods that do not wait. On an overloaded machine, it can also fail for pods that do wait.
+    """
+    network_policies.name_unevaluated(judge, survey)
+    judge_alone(judge, survey)
+
+
+def judge_alone(judge: Judge, survey: Survey) -> None:
+    """Like `judge_window`, against pods without policies, so that only the new pod's own isolation applies."""
+    leaving = [(namespace, survey.outside) for namespace in survey.owner]
+    _judge_startup(
+        judge,
+        survey,
+        leaving=leaving,
+        coming=[(survey.outside, namespace) for namespace in survey.owner],
+    )
+
+
+def _judge_startup(judge: Judge, survey: Survey, *, leaving: Pairs, coming: Pairs) -> None:
+    """Probes each connection twice: with the policies lifted (the positive control), then enforced.
+
+    Both lists hold pairs of a source and a target namespace. In ``leaving`` the new pod is the
+    client, and in ``coming`` it is the server.
+    """
+    ground = survey.ground
+    cluster = survey.ground.cluster
+
+    def attempts(
+        labels: Mapping[str, str], repeats: int, delays: Mapping[str, int]
+    ) -> list[Attempt]:
+        with ThreadPoolExecutor(2) as pool:
+            egress = pool.submit(
+                probe_egress_at_start, cluster, ground, leaving, labels, delays, repeats=repeats
+            )
+            ingress = pool.submit(probe_ingress_at_start, cluster, ground, coming, labels, delays)
+            return egress.result() + ingress.result()
+
+    delays = {t.namespace: t.expects.start_delay for t in survey.tenants}
+    allow_all(cluster, survey.owner, ground.mark)
+    try:
+        _await_lifted(survey, [*leaving, *coming])
+        # Traffic that passes immediately also passes after a delay, which a slower network needs.
+        control = attempts({LABEL: ground.mark}, 1, {})
+        if any(delays.values()) and not all(attempt.through for attempt in control):
+            control += attempts({LABEL: ground.mark}, 1, delays)
+    finally:
+        remove_allow_all(cluster, survey.owner)
+
+    # Wait until the policies are enforced again.
+    # Only these tenants' policies were lifted, so one of them must be the source or the target.
+    quick = {}
+    for cell, promise in survey.table.promises.items():
+        involves_tenant = survey.tenant(cell.source) or survey.tenant(cell.target)
+        if involves_tenant and cell.ask is not Ask.SLOW:
+            quick[cell] = promise
+    before = survey.lifted.table.seen
+    # Do not wait again for what failed in the survey: a network that enforces nothing would use the whole timeout.
+    timeout = probe_timeout_after(before)
+    agrees = survey.table.agrees
+    settle(
+        ground.eyes(),
+        quick,
+        lifted=before,
+        probe_timeout=timeout,
+        counts=lambda cell: agrees(cell) is not False,
+    )
+    works = {attempt.way for attempt in control if attempt.through}
+    for attempt in attempts({}, REPEATS, delays):
+        scoped = about(judge, None, ObjectRef.for_namespace(attempt.namespace))
+        if attempt.through:
+            scoped.failed(
+                attempt.subject,
+                seen=f"got through during pod startup: {attempt.detail}",
+                name=attempt.name,
+                code="open-during-pod-startup",
+                namespace=next((end for end in attempt.way if end in survey.owner), ""),
+            )
+        elif attempt.through is None:
+            scoped.inconclusive(attempt.subject, attempt.detail)
+        elif attempt.way not in works:
+            scoped.inconclusive(
+                attempt.subject, "a new pod does not get through with the policies lifted either"
+            )
+        else:
+            scoped.passed(attempt.subject, f"did not get through: {attempt.detail}")
+
+
+def _await_lifted(survey: Survey, pairs: Pairs) -> None:
+    """Waits until the running probes of each pair of namespaces reach each other."""
+    ground = survey.ground
+    control_cells = []
+    for source, target in pairs:
+        listeners = [Listener(pod, (("TCP", CONTROL),)) for pod in ground.pods[target]]
+        control_cells += cells(ground.pods[source], listeners)
+
+    rules = Rules.of(ground.cluster)
+    before = survey.lifted.table.seen
+    # Do not wait again for connections that did not open in the survey: the network may have its own rules.
+    settle(
+        ground.eyes(),
+        rules.promises(control_cells, survey.every_node),
+        timeout=LIFTED_DEADLINE,
+        agreeing=1,
+        counts=lambda cell: cell not in before or before[cell].outcome.through,
+    )

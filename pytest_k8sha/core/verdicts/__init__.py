@@ -1,0 +1,4 @@
+"""How findings become a verdict.
+
+Start with `judge`.
+"""

@@ -1,0 +1,1 @@
+"""Runs drills under pytest, and pytest inside a drill."""

@@ -1,0 +1,107 @@
+"""What a way to back up a namespace must implement."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, ClassVar
+
+from pytest_k8sha.core.errors import ImpactRefused, K8shaError
+from pytest_k8sha.core.model import Impact, nonce
+
+if TYPE_CHECKING:
+    from contextlib import ExitStack
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.clock import Deadline
+    from pytest_k8sha.experiments.backups.isolation.namespaces import RestoreIsolation
+    from pytest_k8sha.experiments.backups.manifests.backup import Key
+    from pytest_k8sha.experiments.backups.namespaces.content import NamespaceContent
+
+__tracebackhide__ = True  # hide this module's frames in pytest tracebacks
+
+
+class BackupFailed(K8shaError, AssertionError):
+    """A backup was not created, or is incomplete."""
+
+
+class RestoreFailed(K8shaError, AssertionError):
+    """A restore did not bring the application back."""
+
+
+@dataclass(frozen=True)
+class Safeguards:
+    """How the copy of a user's namespace is kept from acting on production. ``left_out`` has the objects that must not
+    be created, each with the reason."""
+
+    left_out: dict[Key, str] = field(default_factory=dict)
+    isolation: RestoreIsolation | None = None
+
+
+class SavedNamespace(ABC):
+    """One backup of a namespace. Each subclass is a method of `Cluster.backup`."""
+
+    method: ClassVar[str]
+    """The value of the argument ``method``."""
+    title: ClassVar[str]
+    """Completes "restoring with …"."""
+    impact: ClassVar[Impact]
+    """Its impact if the run has created the namespace. Otherwise it is *disrupt*."""
+
+    def __init__(self, content: NamespaceContent) -> None:
+        self.name = nonce("k8sha-backup")
+        self.content = content
+        self.not_saved = content.unsaved_volumes()
+        self.warnings: dict[str, str] = {}
+        self.empty_claims: set[str] = set()
+
+    @property
+    def claims_with_data(self) -> tuple[str, ...]:
+        return tuple(name for name in self.content.bound_claims if name not in self.empty_claims)
+
+    @classmethod
+    @abstractmethod
+    def is_installed(cls, cluster: Cluster) -> bool:
+        """Whether the cluster has the tool, even if it is broken."""
+
+    @abstractmethod
+    def save(self, cluster: Cluster, cleanup: ExitStack, deadline: Deadline) -> None:
+        """Saves the objects and the data of every bound claim, or raises. ``cleanup`` deletes the backup."""
+
+    @abstractmethod
+    def keep(self) -> str:
+        """Makes the backup outlive the run. Returns where it is, and how to delete it."""
+
+    def with_same_fate(self, left_out: dict[Key, str]) -> dict[Key, str]:
+        """Returns ``left_out``, and the objects that this method cannot restore without them."""
+        return left_out
+
+    @abstractmethod
+    def restore(
+        self,
+        cluster: Cluster,
+        namespace: str,
+        cleanup: ExitStack,
+        deadline: Deadline,
+        safeguards: Safeguards | None,
+    ) -> None:
+        """Restores into an existing namespace, without using the cluster of the backup, which may be lost. Without
+        ``safeguards``, it restores everything as it was."""
+
+    def is_original(self, cluster: Cluster, namespace: str) -> bool:
+        """Whether this is the place from which the backup was taken."""
+        is_same_cluster = cluster.capabilities.uid == self.content.cluster_uid
+        return is_same_cluster and namespace == self.content.namespace
+
+    @classmethod
+    def permit(cls, cluster: Cluster, verb: str, *, is_own: bool) -> None:
+        """Raises `ImpactRefused` above the impact ceiling. The guard does not see what a tool or a node does."""
+        impact = cls.impact if is_own else Impact.DISRUPT
+        if impact <= cluster.ceiling:
+            return
+
+        cause = f"with {cls.title}" if is_own else "of a namespace that this run did not create"
+        raise ImpactRefused(
+            f"a {verb} {cause} has the impact {impact}, but the impact ceiling of {cluster.name} is {cluster.ceiling}",
+            remedy=f'raise its ceiling, or skip the test on it with the marker k8sha_impact("{impact}")',
+        )

@@ -1,0 +1,386 @@
+"""Faults that target a workload's pods. Each is measured, and undone at the end of its block."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters import fault_log
+from pytest_k8sha.clusters.verbs.pods import pods_of
+from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import (
+    Inconclusive,
+    K8shaError,
+    WaitFailed,
+)
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted
+from pytest_k8sha.core.kubernetes.pod_status import (
+    container_statuses,
+    is_serving,
+    is_terminated,
+    restart_count,
+)
+from pytest_k8sha.core.kubernetes.quantity import parse
+from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
+from pytest_k8sha.core.model import ObjectRef, nonce
+from pytest_k8sha.core.wait import eventually, parallel_map
+from pytest_k8sha.experiments import tenant_pods as escape_pods
+from pytest_k8sha.experiments.connections.probing import probe_pods
+from pytest_k8sha.experiments.faults.blocks import empty_block, pod_storage
+from pytest_k8sha.experiments.faults.blocks.lost_cluster import frozen
+from pytest_k8sha.experiments.faults.blocks.lost_pod import LostPodEngine
+from pytest_k8sha.experiments.faults.faults import node_fault, pod_fault
+from pytest_k8sha.experiments.faults.lock import ClusterLock
+from pytest_k8sha.experiments.probes.cpu_usage import Meter, meter
+from pytest_k8sha.experiments.probes.fault_events import FaultEvent, announced
+from pytest_k8sha.experiments.probes.measurement import Measurement
+from pytest_k8sha.experiments.probes.outage import Fault
+from pytest_k8sha.experiments.traffic.service_route import await_termination
+from pytest_k8sha.models.nodes.node_roles import is_control_plane
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.experiments.faults.experiment import Experiment
+    from pytest_k8sha.experiments.traffic.traffic import Traffic
+
+__tracebackhide__ = True  # pytest shows the test's line, not this module's frames
+
+SHORTEST_FLOOD = 10.0
+"""Seconds. A shorter load meets too few requests to show in their latency."""
+LEAST_FLOOD = 0.1
+"""The minimum CPU usage, in cores, for a noisy neighbour's load to count."""
+
+
+@dataclass
+class WorkloadFaults:
+    """See `pytest_k8sha.clusters.methods.fault_blocks.FaultBlocks`. The nodes at which ``traffic`` enters are
+    spared."""
+
+    cluster: Cluster
+    traffic: Sequence[Traffic]
+    is_block_empty: bool = False
+    """Whether the test does nothing during the fault."""
+
+    def kill(self, workload: Object, container: str) -> str:
+        """Kills a container of one ready pod, or the pod if the cluster allows only that. Returns the pod's name."""
+        with self._killed(workload, container) as name:
+            return name
+
+    def drain(self, workload: Object, timeout: float) -> str:
+        """Runs `node_drained` with an empty block, and returns the node's name."""
+        with self.node_drained(workload, timeout, seconds=0.0) as node:
+            return node
+
+    def lose_nodes(self, workload: Object, domain: str, seconds: float) -> str:
+        """Runs `nodes_lost` for ``seconds``, and returns the name of the node or zone."""
+        with self.nodes_lost(workload, domain, seconds) as name:
+            return name
+
+    def lose_cluster(self, seconds: float) -> None:
+        """Runs `cluster_lost` for ``seconds``."""
+        with self.cluster_lost(seconds):
+            pass
+
+    def flood(self, workload: Object, resources: Object, seconds: float) -> float:
+        """Loads the CPUs of the workload's nodes for ``seconds``. Returns the fewest cores that one load pod used."""
+        with self._flooded(workload, resources, seconds) as cores:
+            pass
+        return min(cores)
+
+    @contextmanager
+    def _killed(self, workload: Object, container: str) -> Iterator[str]:
+        pod = self._victim(workload)
+        name = pod["metadata"]["name"]
+        action = (
+            "kill" if self.cluster.capabilities.missing(["faults:containers"]) else "container-kill"
+        )
+
+        experiment = self._pod_fault(pod, "kill", action, container=container)
+        with self._running(experiment, workload, f"pod {name} is killed", lasts=False) as event:
+            yield name
+            event.before_undo()
+
+    @contextmanager
+    def pod_lost(self, workload: Object) -> Iterator[str]:
+        """Keeps one ready pod down during the block, and yields its name."""
+        if self.cluster.capabilities.missing(["nodes:real"]):
+            pods = self._pods(workload)
+            with self._killed(workload, "") as name:  # a simulated pod has no container to stop
+                yield name
+            self._judge_empty_block(workload, pods, pods[:1])
+            return
+
+        pod = self._victim(workload)
+        name = pod["metadata"]["name"]
+        engine = LostPodEngine(self.cluster, pod)
+        timeout = READY_TIMEOUT + pod["spec"].get("terminationGracePeriodSeconds", 0)
+
+        experiment = self._pod_fault(pod, "lose-pod", "kill", engine=engine, prove_within=timeout)
+        with (
+            self._running(experiment, workload, f"pod {name} is lost") as event,
+            _held(event, None),
+        ):
+            yield name
+
+    def _pod_fault(self, pod: Object, name: str, action: str, **options: Any) -> Experiment:
+        namespaces = [pod["metadata"]["namespace"]]
+        names = [pod["metadata"]["name"]]
+        accept = ["outage", "budget"]
+        return pod_fault(self.cluster, name, action, namespaces, names, accept=accept, **options)
+
+    @contextmanager
+    def node_drained(
+        self, workload: Object, timeout: float, seconds: float | None = None
+    ) -> Iterator[str]:
+        """Drains the node with most of the workload's pods, if possible not one that `_spared` names. Yields it."""
+        pods = self._pods(workload)
+        spared = self._spared()
+        counts = Counter(pod["spec"]["nodeName"] for pod in pods)
+        node: str = min(counts, key=lambda name: (name in spared, -counts[name], name))
+
+        hit: Sequence[Object] = [pod for pod in pods if pod["spec"]["nodeName"] == node]
+        before = {pod["metadata"]["uid"] for pod in hit}
+        if self.is_block_empty:
+            hit = empty_block.evicted_at_once(self.cluster, hit)
+
+        experiment = node_fault(self.cluster, "drain", "drain", [node], prove_within=timeout)
+        with self._running(experiment, workload, f"node {node} is drained") as event:
+            event.is_graceful = True
+            event.fault.end = clock.now()  # the evictions follow the cordon
+            await_termination(self.cluster, workload["metadata"]["namespace"])
+            current = self.cluster.resource("v1", "Pod").list(workload["metadata"]["namespace"])
+            if before <= {pod["metadata"]["uid"] for pod in current if not is_being_deleted(pod)}:
+                remedy = (
+                    "a drain leaves pods of DaemonSets and pods without a controller; use node_lost"
+                )
+                raise Inconclusive(
+                    f"the drain of {node} evicted no pod of {_name(workload)}", remedy=remedy
+                )
+
+            if workload["kind"] != "Pod":
+                with suppress(WaitFailed):  # no other node takes the replacements
+                    self.cluster.wait(workload, timeout=timeout)
+
+            with _held(event, seconds):
+                yield node
+
+        self._judge_empty_block(workload, pods, hit)
+
+    @contextmanager
+    def nodes_lost(
+        self, workload: Object, domain: str, seconds: float | None = None
+    ) -> Iterator[str]:
+        """Stops the node or zone with most of the workload's pods during the block, and yields its name."""
+        domains = {
+            node["name"]: node["labels"].get(ZONE, "") if domain == "zone" else node["name"]
+            for node in self._nodes()
+        }
+        spared = {"", *(domains[name] for name in self._spared())}
+        pods = self._pods(workload)
+        counts = Counter(domains[pod["spec"]["nodeName"]] for pod in pods)
+        if not counts.keys() - spared:
+            raise Inconclusive(
+                f"no pod of {_name(workload)} is in a {domain} that can be stopped: the control plane and the node at "
+                "which traffic enters must stay",
+                value=", ".join(sorted(name or "a node without a zone" for name in counts)),
+                remedy="spread the pods with topologySpreadConstraints, or use NAME=kind,nodes=3,tainted=true",
+            )
+
+        lost: str = min(counts.keys() - spared, key=lambda name: (-counts[name], name))
+        nodes = [name for name in domains if domains[name] == lost]
+        hit = [pod for pod in pods if pod["spec"]["nodeName"] in nodes]
+        has_real_nodes = not self.cluster.capabilities.missing(["nodes:real"])
+        if has_real_nodes:
+            for pod in hit:
+                pod_storage.require_replaceable(pod)
+
+        experiment = node_fault(
+            self.cluster, f"lose-{domain}", "stop", nodes, prove_within=READY_TIMEOUT
+        )
+        with self._running(experiment, workload, f"{domain} {lost} is lost") as event:
+            with _held(event, seconds):
+                yield lost
+
+            # This comes after the measurements, since a deletion can speed up the recovery.
+            if has_real_nodes:
+                self._lose_ephemeral_volumes(nodes, hit)
+
+        if has_real_nodes:
+            for pod in hit:
+                self._await_restart(pod)
+        self._judge_empty_block(workload, pods, hit)
+
+    def _lose_ephemeral_volumes(self, nodes: Sequence[str], hit: Sequence[Object]) -> None:
+        """Replaces the pods on stopped nodes that would return with an ``emptyDir``: those of the workload, and those
+        in the namespaces of the run."""
+        pods = list(hit)
+        for node in nodes:
+            on_node = self.cluster.resource("v1", "Pod").list(fields=f"spec.nodeName={node}")
+            pods += [
+                pod for pod in on_node if self.cluster.guard.owns(pod["metadata"]["namespace"])
+            ]
+
+        for pod in pods:
+            if pod_storage.has_ephemeral_volume(pod) and pod_storage.is_replaceable(pod):
+                pod_storage.discard(self.cluster, pod)
+
+    def _judge_empty_block(
+        self, workload: Object, pods: Sequence[Object], hit: Sequence[Object]
+    ) -> None:
+        is_copy = self.cluster.state.provider == "twin"
+        if self.is_block_empty and is_copy and workload["kind"] != "Pod":
+            empty_block.require_survivor(_name(workload), pods, hit)
+
+    def _await_restart(self, pod: Object) -> None:
+        """Waits until a pod has restarted or is gone. After its node returns, a pod may be reported as ready before its
+        containers run again."""
+        meta = pod["metadata"]
+
+        def restarted() -> bool:
+            current = self.cluster.resource("v1", "Pod").find(meta["name"], meta["namespace"])
+            if current is None or is_terminated(current):
+                return True
+            return is_serving(current) and _containers(current).isdisjoint(_containers(pod))
+
+        eventually(
+            restarted, what=f"pod {meta['name']} is ready again, or replaced", timeout=READY_TIMEOUT
+        )
+
+    @contextmanager
+    def cluster_lost(self, seconds: float | None = None) -> Iterator[None]:
+        """Freezes all nodes during the block."""
+        with frozen(self.cluster) as event, _held(event, seconds):
+            fault_log.note(self.cluster.name)
+            yield
+
+    @contextmanager
+    def cpu_flooded(self, workload: Object, resources: Object) -> Iterator[None]:
+        """Loads the CPUs of the workload's nodes during the block, and for at least `SHORTEST_FLOOD` seconds."""
+        with self._flooded(workload, resources, None):
+            shortest = clock.Deadline(SHORTEST_FLOOD)
+            yield
+            clock.pause(shortest.left)
+
+    @contextmanager
+    def _flooded(
+        self, workload: Object, resources: Object, seconds: float | None
+    ) -> Iterator[list[float]]:
+        """Yields a list that, after the block, has the cores that each load pod used."""
+        cluster = self.cluster
+        nodes = sorted({pod["spec"]["nodeName"] for pod in self._pods(workload)})
+        image = escape_pods.ensure_image(cluster)
+        cores: list[float] = []
+        with (
+            ClusterLock(cluster, "flood", READY_TIMEOUT),
+            announced(cluster.name, "a neighbour floods the CPUs") as event,
+        ):
+            namespace = cluster.create_namespace("k8sha-neighbour")
+            try:
+                burners = [self._burner(node, namespace, image, resources) for node in nodes]
+                with escape_pods.running(cluster, burners) as pods:
+                    before = self._meters(pods)
+                    event.injected()
+                    fault_log.note(cluster.name, [ObjectRef("Node", node) for node in nodes])
+                    with _held(event, seconds):
+                        yield cores
+                    cores.extend(map(Meter.since, self._meters(pods), before, strict=True))
+            finally:
+                with suppress(K8shaError):  # the run removes its objects at its end
+                    cluster.delete_namespace(namespace, wait=False)
+
+        used = min(cores)
+        if used < LEAST_FLOOD:
+            raise Inconclusive(
+                f"the neighbour used only {used:.2f} CPUs, too little load", remedy="raise cpu=…"
+            )
+
+    def _meters(self, pods: Sequence[Object]) -> list[Meter]:
+        return parallel_map(lambda pod: meter(self.cluster, pod), pods, workers=None)
+
+    def _burner(self, name: str, namespace: str, image: str, resources: Object) -> Object:
+        node = self.cluster.resource("v1", "Node").get(name)
+        threads = max(1, round(parse(node["status"]["allocatable"]["cpu"])))
+        host = node["metadata"]["labels"][HOSTNAME]
+        pod = probe_pods.pod_of(nonce("flood"), {}, host, image, (probe_pods.CONTROL,))
+        pod["metadata"]["namespace"] = namespace
+        pod["spec"]["tolerations"] = [{"operator": "Exists"}]
+        pod["spec"]["containers"][0] |= {
+            "args": ["stress", f"--cpus={threads}"],
+            "resources": resources,
+        }
+        return pod
+
+    def note_end(self) -> None:
+        """Tells the traffic that a fault is about to be undone, so that this does not count as a recovery."""
+        for traffic in self.traffic:
+            traffic.users.fault_ends.append(clock.now())
+
+    def _pods(self, workload: Object) -> list[Object]:
+        return eventually(
+            lambda: list(
+                filter(is_serving, pods_of(self.cluster.client, self.cluster.get(workload)))
+            ),
+            what=f"{_name(workload)} has a ready pod for the fault to hit",
+        )
+
+    def _victim(self, workload: Object) -> Object:
+        """Returns the ready pod with the fewest restarts. The kubelet delays each further restart of a container."""
+        return min(self._pods(workload), key=restart_count)
+
+    def _nodes(self) -> list[Object]:
+        return [node["metadata"] for node in self.cluster.resource("v1", "Node").list()]
+
+    def _spared(self) -> set[str]:
+        """Returns the nodes that the measurement depends on."""
+        routes = [route for traffic in self.traffic for route in traffic.routes]
+        entrances = {route.node for route in routes if route.cluster is self.cluster}
+        nodes = {
+            node["metadata"]["name"]: node for node in self.cluster.resource("v1", "Node").list()
+        }
+        return {name for name, node in nodes.items() if is_control_plane(node) or name in entrances}
+
+    @contextmanager
+    def _running(
+        self, experiment: Experiment, workload: Object, name: str, *, lasts: bool = True
+    ) -> Iterator[FaultEvent]:
+        """Announces an experiment, runs it during the block, and then waits until the workload is ready."""
+        with announced(self.cluster.name, name, lasts=lasts) as event, experiment.running():
+            event.injected(*experiment.report.injected)
+            try:
+                yield event
+            finally:
+                event.fault.undone = clock.now()
+
+        if workload["kind"] != "Pod":
+            self.cluster.wait(workload)
+
+    @contextmanager
+    def marked(self, name: str) -> Iterator[Fault]:
+        """Marks the block as a fault on the timeline of the running traffic."""
+        measurement = Measurement(traffic.probe for traffic in self.traffic)
+        fault = measurement.mark(Fault(name, clock.now()))
+        yield fault
+        fault.undone = clock.now()
+
+
+@contextmanager
+def _held(event: FaultEvent, seconds: float | None) -> Iterator[None]:
+    """Keeps a fault after the block: for ``seconds``, if it has a duration, and as long as the measurements need it."""
+    event.is_block = seconds is None
+    yield
+
+    clock.pause(seconds or 0.0)
+    event.before_undo()
+
+
+def _containers(pod: Object) -> set[str]:
+    return {status.get("containerID", "") for status in container_statuses(pod)}
+
+
+def _name(workload: Object) -> str:
+    return f"{workload['kind'].lower()}/{workload['metadata']['name']}"

@@ -1,0 +1,4 @@
+"""Runs experiments with Chaos Mesh.
+
+Start with `engine`.
+"""

@@ -1,0 +1,75 @@
+"""Chooses the engine for an experiment: by its target block, or by the API group of its manifest."""
+
+from __future__ import annotations
+
+from collections import ChainMap
+from collections.abc import Callable, Iterator, Mapping
+from types import MappingProxyType
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.experiments.faults.engine import CHAOS_ENGINES, ChaosEngine
+from pytest_k8sha.experiments.faults.engines.control_plane import MembersEngine
+from pytest_k8sha.experiments.faults.engines.nodes import NodesEngine
+from pytest_k8sha.experiments.faults.engines.partition import PartitionEngine
+from pytest_k8sha.experiments.faults.engines.pods import PodsEngine
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.experiments.faults.spec import ExperimentSpec
+
+    Engines = Mapping[str, Callable[[Cluster], ChaosEngine]]
+
+ENGINES: Engines = {"members": MembersEngine, "nodes": NodesEngine, "pods": PodsEngine}
+"""The built-in engine for each target block."""
+
+
+class _InstalledEngines(Mapping[str, "Callable[[Cluster], ChaosEngine]"]):
+    """A view of `CHAOS_ENGINES` by API group. It imports no engine until it is read."""
+
+    def __getitem__(self, group: str) -> Callable[[Cluster], ChaosEngine]:
+        return {engine.group: engine.create for engine in CHAOS_ENGINES}[group]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(dict.fromkeys(engine.group for engine in CHAOS_ENGINES))
+
+    def __len__(self) -> int:
+        return sum(1 for _ in self)
+
+
+MANIFESTS: Engines = ChainMap({}, _InstalledEngines())  # type: ignore[arg-type]  # only the first map is written
+"""The engine for each API group whose manifests an experiment may contain."""
+
+
+def engine_for(
+    cluster: Cluster, experiment: ExperimentSpec, extra_engines: Engines = MappingProxyType({})
+) -> ChaosEngine:
+    """Returns a new engine for the experiment::
+
+        spec = experiment_spec("lose-a-node", "stop", nodes={"count": 1}, hold="20s")
+        Experiment(cluster, spec, engine_for(cluster, spec)).run()
+
+    ``extra_engines`` adds engines by API group, as the ``pytest_k8sha_chaos_engines`` hook does.
+
+    Raises `NotEvaluated` if no engine handles the API group of the manifest.
+    """
+    spec = experiment.spec
+    # A partition selects its targets with the block `pods`, but has an engine of its own.
+    if spec.other_side is not None:
+        return PartitionEngine(cluster)
+    if spec.calls is not None:
+        from pytest_k8sha.experiments.calls.engine import CallsEngine
+
+        return CallsEngine(cluster)
+    if spec.manifest is None:
+        return ENGINES[spec.block](cluster)
+
+    group = str(spec.manifest.object.get("apiVersion", "")).partition("/")[0]
+    engines = {**MANIFESTS, **extra_engines}
+    if group not in engines:
+        raise NotEvaluated(
+            f"{experiment.name}: no chaos engine supports this API group",
+            value=group,
+            allowed=engines,
+        )
+    return engines[group](cluster)

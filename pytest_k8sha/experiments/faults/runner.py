@@ -1,0 +1,222 @@
+"""Runs experiments while a probe measures a service, and compares the result with a control run without faults."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.model import ObjectRef, Verdict
+from pytest_k8sha.experiments.faults.engines.registry import engine_for
+from pytest_k8sha.experiments.faults.experiment import Experiment, Phase, Report
+from pytest_k8sha.experiments.probes import summary
+from pytest_k8sha.experiments.probes.availability import Probe, availability
+from pytest_k8sha.experiments.probes.measurement import Measurement
+from pytest_k8sha.experiments.probes.objective import Objective
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.verdicts.judge import Judge
+    from pytest_k8sha.experiments.faults.abort import Abort
+    from pytest_k8sha.experiments.faults.engine import Observation
+    from pytest_k8sha.experiments.faults.engines.registry import Engines
+    from pytest_k8sha.experiments.faults.spec import ExperimentSpec
+    from pytest_k8sha.experiments.probes.outage import Fault, Outage
+
+MIN_CONTROL_SECONDS, MAX_CONTROL_SECONDS = 5.0, 120.0
+"""Bounds for the length of the control run, in seconds. Within them, it lasts as long as the faults are held."""
+
+
+@dataclass
+class Trial:
+    """Runs experiments on one cluster, one after another.
+
+    ``abort`` is evaluated on the probe's samples. ``manual_abort`` is a manual abort, which works at any time.
+    ``on_phase`` is called with each phase of each experiment. ``engines`` adds engines for more API groups (see
+    `pytest_k8sha.experiments.faults.engines.registry.engine_for`).
+    """
+
+    cluster: Cluster
+    orders: Sequence[ExperimentSpec]
+    abort: Abort | None = None
+    manual_abort: Callable[[], Observation] | None = None
+    on_phase: Callable[[ExperimentSpec, Phase], None] | None = None
+    folder: Path | None = None
+    engines: Engines = field(default_factory=dict)
+    reports: list[Report] = field(default_factory=list)
+
+    @property
+    def control_seconds(self) -> float:
+        """The length of the control run: as long as all faults are held, within its bounds."""
+        total = sum(experiment.spec.hold for experiment in self.orders)
+        return min(max(total, MIN_CONTROL_SECONDS), MAX_CONTROL_SECONDS)
+
+    def run(self, probe: Probe | None = None, judge: Judge | None = None) -> list[Report]:
+        """Runs each experiment for its hold time. Stops at the first failure, and raises as `Experiment.running`
+        does."""
+        for experiment in self.orders:
+            with self.running(experiment, probe, judge) as live:
+                live.hold(experiment.spec.hold)
+        return self.reports
+
+    def judged(
+        self,
+        probe: Probe | None,
+        judge: Judge,
+        *,
+        compare: bool = False,
+        say: Callable[[str], None] = lambda _: None,
+    ) -> dict[str, dict[str, Any]]:
+        """Calls `run` inside `judging`. Raises as `run` does."""
+        with self.judging(probe, judge, compare=compare, say=say) as metrics:
+            self.run(probe, judge)
+        return metrics
+
+    @contextmanager
+    def judging(
+        self,
+        probe: Probe | None,
+        judge: Judge,
+        *,
+        compare: bool = False,
+        say: Callable[[str], None] = lambda _: None,
+    ) -> Iterator[dict[str, dict[str, Any]]]:
+        """Wraps a block that injects faults. Afterwards, waits for the service to recover and evaluates the probe
+        against its objective.
+
+        With ``compare``, a control run comes first, and the yielded mapping is filled with the metrics of `compared` at
+        the end. ``say`` receives progress messages other than phases. If the block fails, the probe's results are
+        recorded before the error is raised.
+        """
+        baseline = None
+        metrics = dict[str, dict[str, Any]]()
+        if compare and probe is not None:
+            say(f"control run: the same requests without a fault, for {self.control_seconds:g} s")
+            baseline = control(probe, self.control_seconds, judge)
+
+        try:
+            yield metrics
+        except Exception:
+            with suppress(K8shaError):  # report the first error
+                self._conclude(probe, judge, say)
+            raise
+
+        self._conclude(probe, judge, say)
+        if baseline is not None and probe is not None:
+            metrics |= compared(baseline, probe.outage())
+
+    def _conclude(self, probe: Probe | None, judge: Judge, say: Callable[[str], None]) -> None:
+        """Waits for the service to recover and evaluates the probe. If no fault was injected, there is no verdict."""
+        if probe is None:
+            return
+        if probe.faults:
+            say("waiting for the service to recover")
+            timeout = max(experiment.spec.recover_within for experiment in self.orders)
+            for error in Measurement([probe]).await_recovery(timeout):
+                judge.inconclusive(
+                    ObjectRef.for_name(f"recovery of {probe.target.name}"), str(error)
+                )
+
+        if probe.faults and probe.objective is not None:
+            probe.judge(judge)
+        else:  # the timeline is still recorded
+            judge.timelines.append(summary.summary(probe, probe.outage(), probe.target.name))
+
+    @contextmanager
+    def running(
+        self,
+        order: ExperimentSpec,
+        probe: Probe | None = None,
+        judge: Judge | None = None,
+        announced: Fault | None = None,
+    ) -> Iterator[Experiment]:
+        """Runs one experiment for the duration of the block, and marks the phases that it reached on the probe's
+        timeline. ``announced`` is the mark that running measurements get, of which the probe may be one."""
+        live = Experiment(
+            self.cluster,
+            order,
+            engine_for(self.cluster, order, self.engines),
+            abort=self.abort.of(probe) if self.abort is not None and probe is not None else None,
+            manual_abort=self.manual_abort,
+            on_phase=partial(self.on_phase, order) if self.on_phase else None,
+            folder=self.folder,
+        )
+        try:
+            with live.running():
+                yield live
+        finally:
+            self.reports.append(live.report)
+            fault = live.report.as_fault()
+            if announced and fault:
+                announced.undone = fault.undone
+            if probe is not None and announced not in probe.faults:
+                mark(probe, live.report)
+            if judge is not None:
+                judge.table(
+                    f"experiment {order.name}", [phase.as_dict() for phase in live.report.phases]
+                )
+
+        if judge is not None:
+            steady = live.report.phase("steady after").said
+            judge.passed(f"experiment {order.name}", f"{live.report.effect}; undone: {steady}")
+
+
+def mark(probe: Probe, report: Report) -> None:
+    """Records an experiment on the probe's timeline (see `Report.as_fault`), unless it never reached the injection."""
+    fault = report.as_fault()
+    if fault:
+        Measurement([probe]).mark(fault)
+
+
+def control(probe: Probe, seconds: float, judge: Judge | None = None) -> Outage:
+    """Sends the probe's requests for ``seconds`` without a fault. If the service misses its objective even then, it
+    cannot be evaluated under a fault, and ``judge`` gets an inconclusive result."""
+    with availability(probe.target, rate=probe.rate, timeout=probe.timeout) as baseline:
+        clock.pause(seconds)
+
+    outage = baseline.outage()
+    objective = _without_recovery(probe.objective)
+    judgements = outage.judgements(objective) if objective is not None else []
+    if judge is None:
+        return outage
+
+    subject = ObjectRef.for_name(f"{probe.target.name} without a fault")
+    for judgement in judgements:
+        if judgement.verdict is Verdict.FAILED:
+            judge.inconclusive(
+                subject, f"it misses its objective even without a fault: {judgement}"
+            )
+    if outage.broken or outage.never_up:
+        judge.inconclusive(subject, outage.broken or "it never answered")
+
+    judge.timelines.append(summary.summary(baseline, outage, subject.name, judgements))
+    return outage
+
+
+def _without_recovery(objective: Objective | None) -> Objective | None:
+    """Returns the part of an objective that applies to a run without a fault; None if there is none."""
+    if not objective:
+        return None
+
+    clauses = tuple(clause for clause in objective.clauses if clause.figure != "recovery")
+    return Objective(clauses) if clauses else None
+
+
+def compared(quiet: Outage, hurt: Outage) -> dict[str, dict[str, Any]]:
+    """Returns ``{metric: {"control": …, "fault": …}}``, from the outage of the control run (``quiet``) and of the
+    run with faults (``hurt``). Times are in seconds, and rates in percent."""
+    metrics: dict[str, Callable[[Outage], Any]] = {
+        "error_rate %": lambda outage: outage.error_rate / 0.01,
+        "downtime s": lambda outage: outage.total,
+        "longest s": lambda outage: outage.longest,
+        "p50 s": lambda outage: outage.latency(0.5),
+        "p99 s": lambda outage: outage.latency(0.99),
+    }
+    return {
+        name: {"control": str(of(quiet)), "fault": str(of(hurt))} for name, of in metrics.items()
+    }

@@ -1,0 +1,124 @@
+"""Keeps a container stopped, using only the Kubernetes API.
+
+A deleted pod is back in seconds, which is too short to test a quorum. This fault gives the container an image name that
+is not valid. The kubelet stops the container and cannot start it again, and contacts no registry. The pod keeps its
+name, node and volumes, and its controller does not replace it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.cleanup import undo
+from pytest_k8sha.clusters.cleanup.undo_names import STOPPED_CONTAINER
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
+from pytest_k8sha.core.kubernetes.image_names import image_of
+from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.pod_status import container_statuses
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.experiments.probes.outage import Fault
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.kubernetes.objects import Object
+
+SUFFIX = "@stopped-by-k8sha"
+"""Makes an image name invalid. The registry stays the same, for admission policies that check it."""
+
+STOP_TIMEOUT = 60.0
+"""Seconds for the kubelet to report a stopped container, in addition to the pod's grace period."""
+
+
+@contextmanager
+def stopped(cluster: Cluster, pod: Object, container: str) -> Iterator[Fault]:
+    """Stops a container during the block, and yields the time of the fault. Does not wait for its restart.
+
+    The caller holds the `ClusterLock`. Raises `Inconclusive` if the container might come back with another image, does
+    not stop, or is running again at the end of the block.
+    """
+    _require_same_image(pod, container)
+
+    name = name_of(pod)
+    namespace = pod["metadata"]["namespace"]
+    pods = cluster.resource("v1", "Pod")
+    details = {"namespace": namespace, "pod": name, "container": container}
+    description = f"container {container} of pod {namespace}/{name}"
+
+    def is_stopped() -> bool:
+        statuses = container_statuses(pods.get(name, namespace))
+        return any(
+            status["name"] == container and "running" not in status["state"] for status in statuses
+        )
+
+    entry = undo.begin(cluster, description, undo_spec={"of": STOPPED_CONTAINER, **details})
+    try:
+        fault = Fault(f"{name} is stopped", clock.now())
+        _set_suffix(cluster, pod, container, SUFFIX)
+        timeout = STOP_TIMEOUT + pod["spec"].get("terminationGracePeriodSeconds", 30)
+        try:
+            eventually(
+                is_stopped,
+                what=f"{description} has stopped",
+                timeout=timeout,
+                interval=0.25,
+                growth=1.0,
+            )
+        except WaitTimeout as error:
+            raise Inconclusive(f"{description} did not stop within {timeout:g} s") from error
+
+        fault.end = clock.now()
+        yield fault
+        if not is_stopped():
+            raise Inconclusive(f"{description} was started again before the trial ended")
+    finally:
+        restart(cluster, details)
+        undo.end(cluster, entry)
+
+
+def _require_same_image(pod: Object, container: str) -> None:
+    """Raises `Inconclusive` if the restart would pull a tag that may have moved.
+
+    That would upgrade one member of a replicated program, and perhaps migrate its data.
+    """
+    spec = next(spec for spec in pod["spec"]["containers"] if spec["name"] == container)
+    if spec.get("imagePullPolicy") == "Always" and not image_of(spec).is_pinned:
+        raise Inconclusive(
+            f"container {container} of pod {name_of(pod)} was not stopped, because it has imagePullPolicy: Always "
+            "and no fixed version, so it might restart with a newer image",
+            value=spec["image"],
+            remedy="name the running version or its digest in the image",
+        )
+
+
+def restart(cluster: Cluster, details: Mapping[str, Any]) -> None:
+    """Restores the image name of a stopped container. Idempotent; a replaced pod is not changed."""
+
+    def restore() -> bool:
+        pod = cluster.resource("v1", "Pod").find(details["pod"], details["namespace"])
+        if pod:
+            _set_suffix(cluster, pod, details["container"], "")
+        return True
+
+    eventually(restore, what=f"the image of pod {details['pod']} is restored")
+
+
+def _set_suffix(cluster: Cluster, pod: Object, container: str, suffix: str) -> None:
+    """Makes ``suffix`` the suffix of a container's image name. The patch fails if the pod or its image has changed
+    since ``pod`` was read."""
+    for index, spec in enumerate(pod["spec"]["containers"]):
+        image = spec["image"].removesuffix(SUFFIX) + suffix
+        path = f"/spec/containers/{index}/image"
+        if spec["name"] == container and image != spec["image"]:
+            operations = [
+                {"op": "test", "path": "/metadata/uid", "value": pod["metadata"]["uid"]},
+                {"op": "test", "path": path, "value": spec["image"]},
+                {"op": "replace", "path": path, "value": image},
+            ]
+            name = name_of(pod)
+            namespace = pod["metadata"]["namespace"]
+            cluster.resource("v1", "Pod").patch(
+                name, operations, namespace, content_type="application/json-patch+json"
+            )

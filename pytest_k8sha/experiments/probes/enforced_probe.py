@@ -1,0 +1,200 @@
+"""`pytest_k8sha.availability`: a probe that learns of the test's faults, and fails the test if it misses its objective.
+
+The suites judge their probes themselves, and use `pytest_k8sha.experiments.probes.availability`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Self
+
+from pytest_k8sha.clusters.measured_test import running_test
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.assertions import blocks, caller
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.experiments.probes import enforcement
+from pytest_k8sha.experiments.probes.availability import SETTLE, Probe
+from pytest_k8sha.experiments.probes.availability import availability as plain_probe
+from pytest_k8sha.experiments.probes.fault_events import observing
+from pytest_k8sha.experiments.probes.fault_scope.watch import FaultWatch
+from pytest_k8sha.experiments.probes.recovery_watch import (
+    PROPAGATION,
+    RECOVERY_UNDER_FAULT,
+    RecoveryWatch,
+)
+from pytest_k8sha.experiments.probes.summary import summary
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.safety.journal import Journal
+    from pytest_k8sha.core.verdicts.judge import Judge
+    from pytest_k8sha.experiments.probes.outage import Judgement, Outage
+    from pytest_k8sha.experiments.probes.sample import Sample
+    from pytest_k8sha.experiments.probes.target import Target
+
+__tracebackhide__ = True  # pytest shows the test's line, not this module's frames
+
+
+class _EnforcedProbe(Probe):
+    """It is evaluated when the test ends, since the test may still call `judge` after the block."""
+
+    _verdict: Verdict | None = None
+    """What `judge` has reported."""
+    _is_asserted = False
+    _was_read = False
+    """Whether the test has looked at the results itself."""
+    _crashes: Sequence[str] = ()
+
+    def __enter__(self) -> Self:
+        blocks.note_entered(self)
+        super().__enter__()
+
+        self._fault_watch = FaultWatch()
+        if self.objective is not None:
+            self._stack.enter_context(self._fault_watch.running())
+
+        self._watch = RecoveryWatch(self, only_blocks=True)
+        self._stack.enter_context(observing(self._watch))
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        was_interrupted = any(part is not None for part in exception)
+        awaits_verdict = self.objective is not None and self._verdict is None
+        try:
+            if awaits_verdict and not (was_interrupted or self._halted):
+                self._await_effects()
+        finally:
+            super().__exit__(*exception)
+
+        self._watch.mark_failbacks()
+        self._doubt = enforcement.INTERRUPTED if was_interrupted else self._watch.doubt
+        if self.objective is None:
+            if running_test.needs_fault and not was_interrupted:
+                blocks.check_at_end(self._check_unread)
+            return
+
+        self._doubt = self._doubt or enforcement.missing_fault(
+            self.target.name, self.outage(), self._fault_watch, is_url=True
+        )
+        blocks.check_at_end(self._enforce, self._timelines)
+
+    def _await_effects(self) -> None:
+        """Keeps the probe running until the rollouts of the block have ended, and the target answers steadily."""
+        if not self._watch.has_missed_a_limit():
+            self._fault_watch.await_rollouts()
+
+        since = self.faults[-1].end if self.faults else self.began
+        if self.faults:
+            clock.pause(max((since or 0.0) + PROPAGATION - clock.now(), 0.0))
+        if self.faults or running_test.needs_fault:
+            self._watch.await_steady(since or 0.0, RECOVERY_UNDER_FAULT)
+        self._crashes = self._fault_watch.crashes()
+
+    def judge(
+        self, judge: Judge, subject: object = "", *, name: str = "", about: object = None
+    ) -> None:
+        super().judge(judge, subject, name=name, about=about)
+        self._verdict = self.outage().verdict()
+
+    def await_recovery(self, timeout: float = 60.0) -> None:
+        self._was_read |= caller.is_direct()
+        super().await_recovery(timeout)
+
+    def samples(self) -> list[Sample]:
+        self._was_read |= caller.is_direct()
+        return super().samples()
+
+    def outage(self) -> Outage:
+        self._was_read |= caller.is_direct()
+        outage = super().outage()
+        return replace(outage, on_verdict=lambda: self._note_verdict(outage))
+
+    def _note_verdict(self, outage: Outage) -> None:
+        if caller.is_asserting_equality() and outage.verdict() is not Verdict.PASSED:
+            self._is_asserted = True
+
+    def _check_unread(self) -> None:
+        if not self._was_read:
+            enforcement.require_no_failures(self.target.name, self.outage())
+
+    def _enforce(self) -> None:
+        # A test that asserts the verdict itself may expect a failure.
+        if self._is_asserted:
+            return
+
+        # A pass from inside the block does not cover the requests that followed it.
+        if self._verdict in {None, Verdict.PASSED}:
+            outage = self.outage()
+            enforcement.enforce(self.target.name, outage, self._judgements(outage))
+
+    def _judgements(self, outage: Outage) -> list[Judgement]:
+        return enforcement.evaluate(outage, self._doubt) + enforcement.judge_crashes(self._crashes)
+
+    def _timelines(self) -> list[dict[str, Any]]:
+        outage = self.outage()
+        if self._verdict is not None and self._verdict is outage.verdict():
+            return []  # the judge has it
+
+        return [summary(self, outage, self.target.name, self._judgements(outage))]
+
+
+def availability(
+    target: str | Target,
+    *,
+    rate: float = 20.0,
+    timeout: float = 1.0,
+    objective: str | None = None,
+    settle: float = SETTLE,
+    samples: Path | str | None = None,
+    journal: Journal | None = None,
+) -> Probe:
+    """Returns an open-loop probe of a service from this machine: request k is sent at t0 + k / ``rate``, regardless of
+    earlier requests, and times out after ``timeout`` seconds.
+
+    For example::
+
+        with availability("http://127.0.0.1:8080/", objective="downtime <= 5s") as probe:
+            with probe.fault("the server is restarted"):
+                restart_server()
+
+    ``target`` is a `Target`, or a URL that one accepts. For a Service, use `Cluster.traffic`. ``objective`` is, for
+    example, ``downtime <= 5s, error_rate < 0.1%``. Unless it is met, the running test fails when it ends. It is
+    inconclusive if nothing happened during the block: no fault, no change in a cluster of the test, and no outage.
+    Without an objective, one failed request fails the test, unless the test reads the results or awaits the recovery.
+
+    ``settle`` is the timeout for the first success; 0 does not wait. ``samples`` is a file to keep the samples in, one
+    per line; without it they are discarded when the probe ends. ``journal`` records the probe's process.
+
+    Raises `UsageError` for a rate outside 1 to 1,000 per second, an invalid objective, or one that this rate and
+    timeout cannot resolve.
+
+    A time limit must span at least 20 samples, and must not be shorter than ``timeout``. A percentile limit must not be
+    longer than ``timeout``. An API server gets at most 100 requests a second. Use the lowest rate that the objective
+    allows: each request over TLS needs a handshake, which can keep a CPU-starved server from recovering.
+
+    To expect a missed objective in a test, write ``assert probe.outage().verdict() == "failed"``. Outside pytest, check
+    the verdict yourself.
+    """
+    if isinstance(target, str) and target.lower().startswith(("service/", "services/", "svc/")):
+        raise UsageError(
+            "availability takes a URL, not the name of a Service",
+            value=target,
+            remedy=f'write `with cluster.traffic("{target}", objective=…):`',
+        )
+
+    validated = plain_probe(
+        target, rate=rate, timeout=timeout, objective=objective, samples=samples
+    )
+    probe = _EnforcedProbe(
+        validated.target,
+        rate=rate,
+        timeout=timeout,
+        objective=validated.objective,
+        settle=settle,
+        samples=validated.path,
+        journal=journal,
+    )
+    blocks.note_created(probe, "availability")
+    return probe

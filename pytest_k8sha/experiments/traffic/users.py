@@ -1,0 +1,129 @@
+"""The metrics of `Cluster.traffic`. Reading a metric that the samples cannot support raises an error."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core.assertions import caller
+from pytest_k8sha.core.errors import Inconclusive, UsageError
+from pytest_k8sha.experiments.probes.enforcement import NO_FAULT, describe_requests
+from pytest_k8sha.experiments.probes.machine_load import overload
+from pytest_k8sha.experiments.probes.outage import LEAST, MISSED_ALLOWED, STEADY_SECONDS, Outage
+from pytest_k8sha.experiments.probes.windows import blind
+
+if TYPE_CHECKING:
+    from collections import Counter
+
+__tracebackhide__ = True  # pytest shows the test's line, not this module's frames
+
+
+class MeasuredUsers:
+    """See `pytest_k8sha.clusters.methods.resilience_verbs.TrafficStats`."""
+
+    def __init__(self, subject: str, rate: float) -> None:
+        self._subject = subject
+        self._rate = rate
+        self._outage: Outage | None = None
+        self.problem = ""
+        """Why the samples may have missed failures; empty if they are complete."""
+        self.read: set[str] = set()
+        """The metrics that the test has read, of those that depend on the outcome of the requests."""
+        self.fault_ends: list[float] = []
+        """The times at which the test began to undo faults that would not have ended by themselves."""
+
+    def conclude(self, outage: Outage, problem: str = "") -> None:
+        """Stores the samples after the traffic has ended."""
+        self._outage = outage
+        self.problem = problem or _incomplete(outage, self._rate)
+
+    def not_measured(self, problem: str) -> str:
+        return f"the traffic was not measured throughout: {problem}; so far {self!r}"
+
+    def _measured(self) -> Outage:
+        if self._outage is None:
+            problem = f"the traffic to {self._subject} is still running"
+            raise UsageError(problem, remedy="read its metrics after the with block")
+
+        if self.problem:
+            raise Inconclusive(self.not_measured(self.problem))
+        return self._outage
+
+    def _note_read(self, metric: str) -> None:
+        if not caller.is_printing():
+            self.read.add(metric)
+
+    def _rescued(self, outage: Outage) -> bool:
+        """Whether requests failed until a fault was undone. The test itself then determined the outage's length."""
+        if outage.unrecovered:
+            return True
+
+        span = max(STEADY_SECONDS, LEAST / self._rate)
+        return any(
+            end - span <= sample.sent <= end
+            for sample in outage.failures
+            for end in self.fault_ends
+        )
+
+    @property
+    def sent(self) -> int:
+        return self._measured().sent
+
+    @property
+    def failed(self) -> int:
+        self._note_read("failed")
+        return self._measured().failed
+
+    @property
+    def downtime(self) -> float:
+        self._note_read("downtime")
+        outage = self._measured()
+        return math.inf if self._rescued(outage) else outage.total.hi
+
+    @property
+    def recovery(self) -> float:
+        self._note_read("recovery")
+        recovery = self._measured().recovery
+        if recovery is None:
+            raise Inconclusive(NO_FAULT)
+        if self._rescued(self._measured()):
+            return math.inf
+        return recovery.hi
+
+    @property
+    def answered_by(self) -> Counter[str]:
+        self._note_read("answered_by")
+        return self._measured().instances
+
+    def latency(self, share: float = 0.99) -> float:
+        self._note_read("latency")
+        return self._measured().latency(share).hi
+
+    def __repr__(self) -> str:
+        """pytest shows this below a failed assert."""
+        outage = self._outage
+        if outage is None:
+            return f"<traffic to {self._subject}>"
+
+        total, *by_fault = describe_requests(self._subject, outage)
+        text = "; ".join([total, *by_fault]) if len(by_fault) > 1 else total
+        if self._rescued(outage):
+            text += "; until the fault was undone"
+        return f"<{text}>"
+
+
+def _incomplete(outage: Outage, rate: float) -> str:
+    """Returns why the samples may have missed failures; empty if they are complete."""
+    if outage.broken:
+        return outage.broken
+    if outage.sent < LEAST:
+        return f"only {outage.sent} requests were sent"
+
+    remedy = overload() or "run fewer other processes during the test, or lower the rate"
+    if outage.missed > MISSED_ALLOWED * len(outage.samples):
+        return f"{outage.missed} of {len(outage.samples)} requests were not sent in time ({remedy})"
+
+    gap = max(STEADY_SECONDS, 2.5 / rate)
+    if blind(outage.samples, gap, outage.began) >= outage.began:
+        return f"no request was sent for {gap:g} s or more ({remedy})"
+    return ""

@@ -1,0 +1,221 @@
+"""A store that consists of the ``write`` and ``read`` functions of a test."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sized
+from contextlib import contextmanager
+from functools import partial
+from hashlib import sha256
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube.streaming.execute import ExecResult, recorded_commands
+from pytest_k8sha.clusters.verbs.replica_choice import preferring
+from pytest_k8sha.core.errors import ImpactRefused, NodesSimulated, UsageError
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.safety.free_text import mask_output
+from pytest_k8sha.experiments.writes.data_loss.writes import Record, WriteOutcome
+from pytest_k8sha.experiments.writes.store import ClusterStore, StoreUnavailable
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
+
+__tracebackhide__ = True  # pytest shows the test's line, not this module's frames
+
+_MISTAKES = (NameError, TypeError, AttributeError, ImportError, SyntaxError, NotImplementedError)
+
+_MISTAKES_WITHOUT_FAULT = (LookupError, ArithmeticError, UsageError, ImpactRefused, NodesSimulated)
+"""A fault can cause these too: ``pods[0]`` raises `IndexError` while there is no pod."""
+
+_LONGEST_REASON = 300
+
+
+class Entries:
+    """Converts between the ledger's records and keys and values that need no escaping in a URL, a shell or SQL.
+
+    The keys have a random prefix, so the data of an earlier run never stand in for a lost write.
+    """
+
+    def __init__(self) -> None:
+        self._prefix = nonce("k8sha")
+        self._numbers: dict[str, int] = {}
+        self._payloads: dict[str, bytes] = {}
+
+    def key(self, seq: int) -> str:
+        return f"{self._prefix}-{seq}"
+
+    def add(self, seq: int, payload: bytes) -> tuple[str, str]:
+        """Returns the key and the value of a write."""
+        key = self.key(seq)
+        # With a letter first, no store takes it for a number.
+        value = "v" + sha256(payload).hexdigest()[:23]
+
+        self._numbers[key] = seq
+        self._payloads[value] = payload
+        return key, value
+
+    def records(self, data: object) -> list[Record]:
+        """Returns the records in a mapping or in pairs. Other keys are the application's own data."""
+        pairs = data.items() if isinstance(data, Mapping) else data
+        if not isinstance(pairs, Iterable) or isinstance(pairs, str | bytes):
+            raise _not_pairs(type(data).__name__)
+
+        records = []
+        for pair in pairs:
+            if not _is_pair(pair):
+                raise _not_pairs(f"{type(data).__name__} of {type(pair).__name__}")
+
+            key, value = pair
+            seq = self._numbers.get(_as_text(key))
+            if seq is not None:
+                records.append(Record(seq, self._payloads.get(_as_text(value), b"")))
+        return records
+
+
+class FunctionStore(ClusterStore):
+    """Calls the functions with one cluster. The primary and the standby share ``entries``."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        write: Callable[..., object],
+        read: Callable[..., object],
+        entries: Entries,
+    ) -> None:
+        super().__init__(cluster.name)
+        self._cluster = cluster
+        self._write = write
+        self._read = read
+        self._entries = entries
+        self._replicas: set[str] = set()
+        """The pods that could have answered the requests of the last read."""
+
+    def key(self, seq: int) -> str:
+        return self._entries.key(seq)
+
+    def write(self, seq: int, payload: bytes) -> None:
+        key, value = self._entries.add(seq, payload)
+        with self._calling(), recorded_commands() as commands:
+            result = self._write(self._cluster, key, value)
+
+        if inspect.iscoroutine(result) or inspect.isgenerator(result):
+            result.close()
+            raise _not_synchronous("write")
+
+        failure = _failure_in(result) or _ignored_failure(commands.values(), result)
+        if failure:
+            raise StoreUnavailable(failure)
+
+    def read(self) -> list[Record]:
+        with preferring("") as choice:
+            records = self.read_with(self._read)
+
+        self._replicas = choice.replicas
+        return records
+
+    def members(self) -> Mapping[str, Callable[[], list[Record]]]:
+        """The replicas behind ``read``. Otherwise replicas that share no data pass if the fault spares one."""
+        return {f"pod/{name}": partial(self._read_from, name) for name in sorted(self._replicas)}
+
+    def _read_from(self, pod: str) -> list[Record]:
+        with preferring(pod):
+            return self.read_with(self._read)
+
+    def read_with(self, read: Callable[..., object], *arguments: object) -> list[Record]:
+        """Returns the records in ``read(cluster, *arguments)``."""
+        with self._calling():
+            data = read(self._cluster, *arguments)
+            # A generator or a cursor may fail while it is consumed.
+            if isinstance(data, Iterator):
+                data = list(data)
+
+        return self._entries.records(data)
+
+    @contextmanager
+    def _calling(self) -> Iterator[None]:
+        """Turns an error of the test's function into `StoreUnavailable`, unless it is a programming error."""
+        try:
+            yield
+        except _MISTAKES:
+            raise
+        except Exception as error:  # each client library has its own errors
+            if isinstance(error, _MISTAKES_WITHOUT_FAULT) and not self.had_fault:
+                raise
+
+            first_line = str(error).partition("\n")[0]
+            reason = f"{type(error).__name__}: {first_line}"
+            raise StoreUnavailable(reason[:_LONGEST_REASON]) from error
+
+
+def require_function(function: object, name: str, *parameters: str) -> None:
+    """Raises `UsageError` unless ``function`` can be called with these parameters."""
+    expected = f"{name}({', '.join(parameters)})"
+    remedy = f"define `def {expected}:`, and pass it without calling it"
+    if not callable(function):
+        raise UsageError(f"`{name}` is no function", value=type(function).__name__, remedy=remedy)
+    if inspect.iscoroutinefunction(function):
+        raise _not_synchronous(name)
+
+    try:
+        inspect.signature(function).bind(*parameters)
+    except (TypeError, ValueError) as error:
+        problem = f"the {name} function cannot be called as {expected}: {error}"
+        raise UsageError(problem, remedy=remedy) from None
+
+
+def _failure_in(result: object) -> str:
+    """Returns the failure that a write function has returned instead of raising it; empty if there is none."""
+    if result is False or (isinstance(result, WriteOutcome) and result is not WriteOutcome.OK):
+        return f"the write function returned {result}"
+    if isinstance(result, Exception):
+        return f"the write function returned {type(result).__name__}"
+    if isinstance(result, ExecResult) and result.code:
+        return f"exit code {result.code} {mask_output(result.stderr)}"[:_LONGEST_REASON].strip()
+
+    code = getattr(result, "returncode", 0)
+    if code:
+        return f"exit code {code}"
+
+    # The first is that of requests and httpx, the second that of urllib3 and the standard library.
+    for attribute in ("status_code", "status"):
+        status = getattr(result, attribute, None)
+        if isinstance(status, int) and status >= 300:
+            return f"HTTP status {status}"
+    return ""
+
+
+def _ignored_failure(commands: Iterable[ExecResult], result: object) -> str:
+    """Returns the failure of a command that a write function ran, unless its ``result`` reports a success."""
+    failed = [command for command in commands if not command]
+    if not failed or result is True or isinstance(result, ExecResult):
+        return ""
+    return f"a command failed, and write did not return True: {_failure_in(failed[0])}"
+
+
+def _is_pair(item: Any) -> bool:
+    if isinstance(item, str | bytes | Mapping):
+        return False
+    return isinstance(item, Sized) and len(item) == 2
+
+
+def _as_text(value: object) -> str:
+    if isinstance(value, bytes | bytearray | memoryview):
+        value = bytes(value).decode(errors="replace")
+
+    # `echo` adds a newline, and a CHAR column adds spaces.
+    return str(value).strip()
+
+
+def _not_pairs(returned: str) -> UsageError:
+    return UsageError(
+        "the read function returned neither a mapping nor pairs",
+        value=returned,
+        remedy="return {key: value, …} or [(key, value), …] with everything that is stored",
+    )
+
+
+def _not_synchronous(name: str) -> UsageError:
+    return UsageError(
+        f"the {name} function does nothing when it is called, because it uses async or yield",
+        remedy="pass an ordinary function, which may call asyncio.run(…)",
+    )

@@ -1,0 +1,276 @@
+"""The entry point of the Chaos Mesh rules, and the rules that apply to every kind."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core.kubernetes.names import is_subdomain
+from pytest_k8sha.lint.chaos.chaos_mesh import (
+    application_faults,
+    legacy,
+    network,
+    orchestration,
+    pods,
+    selectors,
+    timing,
+)
+from pytest_k8sha.lint.chaos.chaos_mesh.rule_context import Subject
+from pytest_k8sha.lint.chaos.chaos_mesh.schemas import GROUP
+from pytest_k8sha.lint.engine import structure
+from pytest_k8sha.lint.engine.documents import version_and_kind
+from pytest_k8sha.lint.engine.finding import Rule
+from pytest_k8sha.lint.engine.structure import describe_value, nearest, short
+from pytest_k8sha.lint.engine.text_edits import replaced
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.yaml_io.tree import Node
+    from pytest_k8sha.lint.engine.finding import Report
+    from pytest_k8sha.lint.engine.shapes import Bundle
+
+NAME = Rule(
+    "CHL-004",
+    "error",
+    "An object without a valid name",
+    "metadata.name has at most 253 lowercase letters, digits, '-' and '.'; the API server rejects any other name.",
+    "write metadata.name",
+)
+KIND = Rule(
+    "CHL-006",
+    "error",
+    "A kind that Chaos Mesh does not have",
+    "The API server rejects the object.",
+    "write a kind that exists",
+)
+UNCHECKED = Rule(
+    "CHL-007",
+    "note",
+    "A kind whose fields are not checked",
+    "The linter has no rules for this kind, so the absence of findings proves nothing.",
+    "check the object against its CRD: give the CRDs with --schemas, or send it with dryRun=All",
+)
+VERSION = Rule(
+    "CHL-008",
+    "error",
+    "A version that Chaos Mesh does not serve",
+    "Every kind is served only as chaos-mesh.org/v1alpha1.",
+    "write apiVersion: chaos-mesh.org/v1alpha1",
+    fix="writes chaos-mesh.org/v1alpha1",
+)
+DNS_SAME = Rule(
+    "CHL-542",
+    "error",
+    "Two DNSChaos objects with the same name in different namespaces",
+    "The DNS server stores its rules by name, without the namespace: the second replaces the first, and ending either "
+    "one ends both.",
+    "give each DNSChaos its own name",
+)
+ANNOTATION = Rule(
+    "CHL-701",
+    "warning",
+    "An object that is paused or aborted from the start",
+    "A paused experiment injects nothing while its duration, counted from its creation, keeps running; an aborted "
+    "Workflow does not run.",
+    "remove the annotation from the file",
+)
+STATUS = Rule(
+    "CHL-702",
+    "warning",
+    "A status in a manifest",
+    "The controller writes the status; one in a file is dropped, or is mistaken for what happened.",
+    "remove status",
+)
+
+CHAOS_MESH = "Chaos Mesh 2.x"
+
+# The unit to suggest for a field that has a bare number.
+_UNITS = dict.fromkeys(("duration", "deadline", "timeOffset"), "s") | {"rate": "mbps", "size": "MB"}
+_UNITS |= dict.fromkeys(("latency", "jitter", "delay"), "ms")
+
+PAUSE = "experiment.chaos-mesh.org/pause"
+ABORT = "workflow.chaos-mesh.org/abort"
+
+RULES: dict[str, tuple[Callable[[Subject], Any], ...]] = {
+    "PodChaos": (selectors.check, timing.check, pods.pod),
+    "NetworkChaos": (selectors.check, timing.check, network.check),
+    "IOChaos": (selectors.check, timing.check, application_faults.io),
+    "StressChaos": (selectors.check, timing.check, pods.stress),
+    "TimeChaos": (selectors.check, timing.check, pods.time),
+    "DNSChaos": (selectors.check, timing.check, application_faults.dns),
+    "HTTPChaos": (selectors.check, timing.check, application_faults.http),
+    "KernelChaos": (selectors.check, timing.check, pods.kernel),
+    "BlockChaos": (selectors.check, timing.check, application_faults.block),
+    "JVMChaos": (selectors.check, timing.check, application_faults.jvm),
+    "StatusCheck": (orchestration.status_check,),
+}
+"""The rules of each kind, besides the schema check. `check` descends into Schedules and Workflows."""
+
+
+def check(
+    report: Report, root: Node, bundle: Bundle, *, shared: bool
+) -> tuple[str, str, str] | None:
+    """Lints one object. Returns its kind, namespace and name if it belongs to Chaos Mesh."""
+    object_type = version_and_kind(report, root)
+    if object_type is None:
+        return None
+
+    version, kind = object_type
+    group, _, served = version.partition("/")
+    if group != GROUP and group != "pingcap.com":
+        return None
+
+    report.api = CHAOS_MESH
+    report.units = _UNITS
+    legacy.check_object(report, root)
+    if group == GROUP and served != "v1alpha1":
+        node = root.get("apiVersion")
+        edits = replaced(node, f"{GROUP}/v1alpha1") if node is not None else ()
+        report.add(VERSION, node, f"{short(version)!r} is not served", edits=edits)
+
+    name, namespace = _check_metadata(report, root)
+    canonical_kind = _canonical_kind(report, root, kind, bundle)
+    if canonical_kind is None:
+        return None
+
+    status = root.entries.get("status")
+    if status:
+        report.add(STATUS, status, "it is dropped", key=True)
+
+    for field, node in root.entries.items():
+        if field not in {"apiVersion", "kind", "metadata", "spec", "status"}:
+            message = "unknown top-level field; the fields of the experiment belong under spec"
+            report.add(structure.UNKNOWN, node, message, key=True)
+
+    if canonical_kind in bundle.unchecked:
+        report.add(
+            UNCHECKED,
+            root.get("kind"),
+            f"{canonical_kind} is known, but its fields are not checked",
+        )
+    elif spec := root.get("spec"):
+        _check_spec(
+            Subject(canonical_kind, spec, root, report, bundle, namespace=namespace, shared=shared),
+            structured=False,
+        )
+    else:
+        report.add(structure.MISSING, root, "'spec' is missing")
+
+    return canonical_kind, namespace, name
+
+
+def _canonical_kind(report: Report, root: Node, kind: str, bundle: Bundle) -> str | None:
+    """Returns the kind as Chaos Mesh spells it, or None if there is no such kind. Reports a wrong one."""
+    if kind in bundle.names:
+        return kind
+
+    node = root.get("kind")
+    matches = [name for name in bundle.names if name.lower() == kind.lower()]
+    if matches and node is not None:
+        name = matches[0]
+        report.add(
+            legacy.KIND,
+            node,
+            f"the kind is {name}",
+            remedy=f"write kind: {name}",
+            edits=replaced(node, name),
+        )
+        return name
+
+    near = nearest(kind, bundle.names)
+    hint = f"; did you mean {near!r}?" if near else ""
+    remedy = f"kinds: {', '.join(bundle.names)}"
+    report.add(KIND, node, f"{short(kind)!r} is not a kind in {GROUP}{hint}", remedy=remedy)
+    return None
+
+
+def _check_metadata(report: Report, root: Node) -> tuple[str, str]:
+    """Checks the name, labels and annotations of the object. Returns its name and namespace."""
+    meta = root.get("metadata")
+    name = root.get("metadata", "name")
+    generated = root.get("metadata", "generateName")
+    if name is None and generated is None:
+        report.add(NAME, meta or root, "metadata.name is missing")
+    elif name is not None:
+        if not isinstance(name.value, str):
+            edits = replaced(name, f'"{name.raw}"') if name.raw.isalnum() else ()
+            report.add(
+                structure.QUOTE, name, f"expected a string, got {describe_value(name)}", edits=edits
+            )
+        elif not is_subdomain(name.value):
+            report.add(NAME, name, f"{short(name.value)!r} cannot be the name of an object")
+
+    for field in ("labels", "annotations"):
+        node = root.get("metadata", field)
+        if node is not None and node.value is not None and not isinstance(node.value, dict):
+            report.add(
+                structure.TYPE, node, f"expected a mapping of strings, got {describe_value(node)}"
+            )
+
+        for below in root.entries_at("metadata", field).values():
+            if below.value is not None and not isinstance(below.value, str):
+                plain = isinstance(below.value, int | float)
+                edits = replaced(below, f'"{below.raw}"') if plain else ()
+                rule = structure.QUOTE if plain else structure.TYPE
+                report.add(
+                    rule, below, f"expected a string, got {describe_value(below)}", edits=edits
+                )
+
+    for key in (PAUSE, ABORT):
+        node = root.get("metadata", "annotations", key)
+        if node is not None and node.raw == "true":
+            report.add(ANNOTATION, node, "the experiment would not begin", key=True)
+
+    return str(name.value) if name is not None else "", root.text("metadata", "namespace") or ""
+
+
+def _check_spec(subject: Subject, *, structured: bool) -> None:
+    """Lints a spec and the specs embedded in it. ``structured`` means that its parent's schema check covered it."""
+    inner_subjects = _embedded(subject)
+    for inner in inner_subjects:
+        legacy.check(inner)
+
+    if not structured:
+        legacy.check(subject)
+
+    for rule in RULES.get(subject.kind, ()):
+        rule(subject)
+
+    if not structured:
+        # Mark the fields that rules of embedded specs explain before checking the schema of the parent.
+        for inner in inner_subjects:
+            if (
+                inner.kind == "NetworkChaos"
+                and inner.action == "rate"
+                and (action := inner.spec.get("action"))
+            ):
+                subject.report.explain(action)
+        structure.check(subject.report, subject.spec, subject.bundle.kinds[subject.kind])
+
+    for inner in inner_subjects:
+        _check_spec(inner, structured=True)
+
+
+def _embedded(subject: Subject) -> list[Subject]:
+    """Lints a Schedule or Workflow, and returns the specs embedded in it."""
+    report = subject.report
+    bundle = subject.bundle
+    inner_specs: list[tuple[str, Node]] = []
+    if subject.kind == "Schedule":
+        experiment = orchestration.schedule(subject, hosted=subject.host == "Workflow")
+        inner_specs = [experiment] if experiment is not None else []
+    if subject.kind == "Workflow":
+        inner_specs = orchestration.workflow(subject)
+
+    for kind, spec in inner_specs:
+        if kind not in bundle.kinds:
+            report.add(
+                UNCHECKED, spec, f"{kind} is known, but its fields are not checked", key=True
+            )
+
+    host: Any = subject.kind
+    return [
+        replace(subject, kind=kind, spec=spec, host=host)
+        for kind, spec in inner_specs
+        if kind in bundle.kinds
+    ]

@@ -1,0 +1,71 @@
+"""The input of a rule: one experiment, standalone or embedded in another object.
+
+A rule is a function that takes a `Subject`, and calls ``subject.report.add`` with a `Rule` and the YAML node at
+fault. `objects.RULES` lists the functions of each kind.
+
+Besides ``add``, a rule may call ``report.explain(node)``, so that the schema check does not report the same node
+again. ``key=True`` puts a finding at the key of a node instead of its value.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Literal
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.yaml_io.tree import Node
+    from pytest_k8sha.lint.engine.finding import Report
+    from pytest_k8sha.lint.engine.shapes import Bundle
+
+BLOCKS = {
+    "AWSChaos": "awsChaos",
+    "AzureChaos": "azureChaos",
+    "BlockChaos": "blockChaos",
+    "DNSChaos": "dnsChaos",
+    "GCPChaos": "gcpChaos",
+    "HTTPChaos": "httpChaos",
+    "IOChaos": "ioChaos",
+    "JVMChaos": "jvmChaos",
+    "KernelChaos": "kernelChaos",
+    "NetworkChaos": "networkChaos",
+    "PhysicalMachineChaos": "physicalmachineChaos",
+    "PodChaos": "podChaos",
+    "StressChaos": "stressChaos",
+    "TimeChaos": "timeChaos",
+}
+"""Maps each kind to the field that holds it in a Schedule or a Workflow template."""
+
+FILTERS = (
+    "labelSelectors",
+    "expressionSelectors",
+    "annotationSelectors",
+    "fieldSelectors",
+    "nodes",
+    "nodeSelectors",
+)
+"""The fields of a selector that narrow down the pods of its namespaces, apart from their phase."""
+
+ONE_SHOT = {"pod-kill", "container-kill"}
+"""The instantaneous actions of PodChaos. They have no duration and nothing to recover."""
+
+
+@dataclass(frozen=True, slots=True)
+class Subject:
+    """The spec of one Chaos Mesh experiment.
+
+    ``root`` is the top-level object. ``host`` is the kind that embeds the spec, if any. ``namespace`` is empty if the
+    file names none. ``shared`` is set if the document has YAML anchors.
+    """
+
+    kind: str
+    spec: Node
+    root: Node
+    report: Report
+    bundle: Bundle
+    namespace: str = ""
+    host: Literal["", "Schedule", "Workflow"] = ""
+    shared: bool = False
+
+    @property
+    def action(self) -> str:
+        return self.spec.text("action") or ""

@@ -1,0 +1,98 @@
+"""The result of a lint run, and the comments that suppress findings."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, field
+from functools import cache, partial
+from typing import TYPE_CHECKING, ClassVar
+
+from pytest_k8sha.lint.engine.documents import UNREADABLE
+
+if TYPE_CHECKING:
+    from pytest_k8sha.lint.engine.finding import LintFinding, Rule
+
+BREAKS = "\n", "\r", "\x85", "\u2028", "\u2029"
+"""The line breaks of YAML."""
+
+_ID = r"[A-Z]{3}(?:-[A-Z]{3})?-[0-9]{3}"
+_ALLOW = re.compile(rf"# k8sha: allow ((?:{_ID}[, ]*)+)")
+
+
+@dataclass(slots=True)
+class LintResult:
+    """The findings in a set of files.
+
+    ``objects`` is the number of objects that were checked. ``allowed`` has the findings that a comment
+    ``# k8sha: allow ID`` suppresses, on their line or the line above. ``accepted`` has those that an exception
+    accepts. Neither affect the exit code.
+    """
+
+    tool: ClassVar[str]
+    subject: ClassVar[str]
+
+    findings: list[LintFinding] = field(default_factory=list)
+    files: int = 0
+    objects: int = 0
+    allowed: list[LintFinding] = field(default_factory=list)
+    accepted: list[LintFinding] = field(default_factory=list, kw_only=True)
+
+    def count(self, severity: str) -> int:
+        return sum(f.severity == severity for f in self.findings)
+
+    @property
+    def unreadable(self) -> bool:
+        return any(f.rule is UNREADABLE for f in self.findings)
+
+    @property
+    def exit_code(self) -> int:
+        """2 if a file could not be read, 1 if there are errors, otherwise 0."""
+        if self.unreadable:
+            return 2
+        return 1 if self.count("error") else 0
+
+    def catalogue(self) -> list[Rule]:
+        """Returns the rules that a SARIF log lists: by default, those of the findings."""
+        by_id = {f.rule.id: f.rule for f in [*self.findings, *self.allowed, *self.accepted]}
+        return [by_id[id_] for id_ in sorted(by_id)]
+
+
+def apart_by_comments(
+    findings: list[LintFinding], lines: list[str]
+) -> tuple[list[LintFinding], list[LintFinding]]:
+    """Splits findings into those that remain and those that a comment allows. An unreadable file is never allowed."""
+    allowed_on = cache(partial(_allowed_ids, lines))  # a long line can have many findings
+
+    kept = []
+    allowed = []
+    for finding in findings:
+        is_unreadable = finding.rule in {UNREADABLE, "LNT-001"}
+        if finding.rule.id in allowed_on(finding.line) and not is_unreadable:
+            allowed.append(finding)
+        else:
+            kept.append(finding)
+    return kept, allowed
+
+
+def _allowed_ids(lines: list[str], number: int) -> set[str]:
+    """Returns the ids of the rules that comments allow on a line, counted from 1."""
+    near = lines[max(number - 2, 0) : number]
+    # The line above counts only if it has nothing but the comment, which would otherwise apply to two lines.
+    if len(near) == 2 and not near[0].lstrip().startswith("#"):
+        del near[0]
+
+    ids = set()
+    for line in near:
+        comment = _ALLOW.search(line)
+        if comment:
+            ids.update(re.findall(_ID, comment[1]))
+    return ids
+
+
+def split(text: str) -> tuple[list[str], str]:
+    """Returns the lines of a text as YAML counts them, without line breaks, and the line break that the text uses."""
+    newline = next((sign for sign in ("\r\n", "\n", "\r") if sign in text), "\n")
+    plain = text.replace("\r\n", "\n")
+    for sign in BREAKS[1:]:
+        plain = plain.replace(sign, "\n")
+    return plain.split("\n"), newline

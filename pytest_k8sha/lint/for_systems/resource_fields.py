@@ -1,0 +1,86 @@
+"""The extension point through which a system tells ``k8sha lint`` the versions and fields of its custom resources."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from functools import cached_property
+from pathlib import Path
+from typing import Any
+
+from pytest_k8sha.core import yaml_io
+from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.lint.api_versions import NotServed
+from pytest_k8sha.lint.engine.shapes import Shape, read_bundle
+
+
+@dataclass(frozen=True, eq=False)
+class ResourceFields:
+    """The fields of a system's custom resources.
+
+    ``file`` has the ``spec`` of each kind in the notation of `read_bundle`. A field without a value may have any
+    type. Under ``versions`` it has the apiVersion that each kind is described for.
+    """
+
+    file: Path
+    groups: tuple[str, ...]
+    """The API groups of the system. One of its kinds in the wrong one of them is reported."""
+    unserved: Mapping[str, str] = field(default_factory=dict)
+    """API groups that look like the system's and that nothing serves, each with the remedy."""
+
+    @cached_property
+    def _data(self) -> dict[str, Any]:
+        return {
+            "shapes": {},
+            "unchecked": [],
+            **_with_any(yaml_io.load(self.file.read_text(), scalars="k8sha")),
+        }
+
+    @property
+    def versions(self) -> dict[str, str]:
+        return {
+            kind: version for version, kinds in self._data["versions"].items() for kind in kinds
+        }
+
+    def describes(self, version: str, kind: str) -> bool:
+        """Whether the file describes a kind in this version. If it lists several, `versions` has only the last."""
+        return kind in self._data["versions"].get(version, ())
+
+    @cached_property
+    def specs(self) -> dict[str, Shape]:
+        return read_bundle(self._data, "").kinds
+
+
+RESOURCE_FIELDS: ExtensionPoint[ResourceFields] = ExtensionPoint(
+    "LintSupport.resource_fields", ResourceFields
+)
+
+FILE_KINDS: ExtensionPoint[tuple[str, str]] = ExtensionPoint("LintSupport.file_kinds", tuple)
+
+
+def describe(version: str, kind: str) -> tuple[NotServed | None, Shape | None]:
+    """Returns why a custom resource is not served, and the shape of its ``spec``. Either is None if no system knows.
+    Another version of the right group is not judged, because a release may add one."""
+    group = version.rpartition("/")[0]
+    for entry in RESOURCE_FIELDS:
+        if group in entry.unserved:
+            message = f"neither Kubernetes nor a current add-on serves {group}, so no controller acts on the object"
+            return NotServed("apiVersion", message, entry.unserved[group]), None
+
+        if group in entry.groups and (served := entry.versions.get(kind)):
+            if not served.startswith(f"{group}/"):
+                problem = NotServed(
+                    "apiVersion", f"{group} has no kind {kind}", f"write apiVersion: {served}"
+                )
+                return problem, entry.specs[kind]
+            return None, entry.specs[kind] if entry.describes(version, kind) else None
+    return None, None
+
+
+def _with_any(source: Any) -> Any:
+    """Returns the content of the file with the type ``any`` for each field without a value."""
+    if isinstance(source, dict):
+        return {name: _with_any(value) for name, value in source.items()}
+    if isinstance(source, list):
+        return [_with_any(item) for item in source]
+    return "any" if source is None else source

@@ -1,0 +1,4 @@
+"""Compares clusters: their status and their drift.
+
+Start with `cluster_status` or `drift`.
+"""

@@ -1,0 +1,4 @@
+"""The business impact analysis: services, with their recovery objectives.
+
+Start with `bia`.
+"""

@@ -1,0 +1,4 @@
+"""Finds the commands in the shell script of a container.
+
+Start with `shell`.
+"""

@@ -1,0 +1,4 @@
+"""Tenants: their identities, how they are found, and their creation from a template.
+
+Start with `tenant`.
+"""

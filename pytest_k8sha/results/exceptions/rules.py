@@ -1,0 +1,406 @@
+"""The format of ``exceptions.yaml``: reads it, and makes the exceptions that `k8sha accept` writes.
+
+An exception is of one of two kinds. One with ``problem`` accepts a cause, such as ``single-replica``, for some objects
+or a namespace. One with ``check`` accepts single findings, by their subjects and their cause code. Findings and
+exceptions of earlier releases have no code, and are compared by their text.
+"""
+
+from __future__ import annotations
+
+import operator
+import re
+from collections.abc import Sequence
+from functools import lru_cache
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any, TypeVar
+
+from pydantic import (
+    BeforeValidator,
+    ConfigDict,
+    Field,
+    ValidationInfo,
+    field_validator,
+    model_validator,
+)
+
+from pytest_k8sha.core.plan_file import Date, PlanModel
+from pytest_k8sha.core.yaml_io import encoding, is_blank, models
+from pytest_k8sha.results import chart_versions, connections, legacy_findings
+from pytest_k8sha.results.comparison import narrowing
+from pytest_k8sha.results.findings import INCONCLUSIVE, Offender, cause_of, foreign_clusters, stable
+from pytest_k8sha.results.labels import listed
+from pytest_k8sha.results.problems import Problem, symptoms
+
+if TYPE_CHECKING:
+    from datetime import date
+
+    from pytest_k8sha.nightly.history.tracker import Case
+    from pytest_k8sha.results.model import ReportModel
+
+_STAR = re.compile(r"(\\\*|\*)")
+_PROBLEM_KEYS = {"problem", "namespace", "object", "objects", "only_suggestions", "findings"}
+_REQUIRED = [
+    ["check", "cluster", "subject", "owner"],
+    ["problem", "namespace"],
+    ["problem", "object"],
+    ["problem", "objects"],
+    ["check", "cluster", "subjects", "owner"],
+]
+"""The sets of keys of which an exception must have one."""
+_REFERENCE_CHECKS = {"AVL-STA-001", "AVL-STA-002"}
+_MISSING_OBJECT_CODES = ("missing-object:", "missing-key:")
+_T = TypeVar("_T")
+# Not a `type` statement, in which pydantic ignores `exclude_if`.
+_Optional = Annotated[_T, Field(exclude_if=operator.not_)]
+"""A field that is omitted from the output while it is empty."""
+
+
+class FindingPattern(PlanModel):
+    """The keys that identify a finding."""
+
+    check: str = Field("", description="the check's id, such as AVL-PDB-001")
+    subject: str = Field(
+        "", description=r"what breaks the rule; * stands for any text, \* for a star"
+    )
+    code: str = Field("", description="the finding's cause code, as `k8sha accept` writes it")
+    cause: str = Field(
+        "", validate_default=True, description="the cause in words; compared only without a code"
+    )
+    targets: list[str] = Field(
+        [], description="for open connections: the workloads and ports that were open"
+    )
+
+    @field_validator("cause")
+    @classmethod
+    def _code_or_cause(cls, cause: str, info: ValidationInfo) -> str:
+        if info.data.get("check") and not (cause or info.data.get("code")):
+            raise ValueError("an exception needs code or cause; `k8sha accept` writes both")
+        return cause
+
+
+class Rule(FindingPattern):
+    """One exception: for the problems with one cause (`problem`), or for a finding (`check`)."""
+
+    model_config = ConfigDict(
+        json_schema_extra={"anyOf": [{"required": [*keys]} for keys in _REQUIRED]}
+    )
+
+    problem: _Optional[str] = Field("", description="the name of a cause, such as single-replica")
+    namespace: _Optional[str] = Field(
+        "", description="with problem: all objects of this namespace, or of all with *"
+    )
+    object: _Optional[str] = Field(
+        "", description="with problem: only this object, such as Deployment shop/web"
+    )
+    objects: _Optional[list[str]] = Field(
+        [],
+        description="with problem: only these objects, and nothing that is created in them later",
+    )
+    only_suggestions: _Optional[bool] = Field(
+        default=False,
+        description="with problem: it does not accept a suggestion that has become a problem",
+    )
+    subjects: _Optional[list[str]] = Field([], description="with check: several values of subject")
+    cluster: str = Field(
+        "", description="the cluster's name; empty for a check across clusters, or a problem on any"
+    )
+    uid: str = Field(
+        "",
+        description="the uid of the cluster's kube-system namespace; restricts it to that cluster",
+    )
+    reason: str = Field(min_length=1, description="why it is accepted")
+    owner: str = Field("", description="who is responsible for it")
+    until: Date = Field(description="the last day on which it is accepted (UTC)")
+    findings: _Optional[list[FindingPattern]] = Field(
+        [], description="with problem: permissions, ports, other causes"
+    )
+    versions: _Optional[str] = Field(
+        "",
+        description="only for these versions of a chart, such as 1.0.0 to 2.0.0; * stands for any text",
+    )
+
+    @model_validator(mode="after")
+    def _one_kind(self) -> Rule:
+        # An empty cluster counts as given, because it stands for a check across clusters.
+        keys = {key for key in self.model_fields_set if getattr(self, key) or key == "cluster"}
+        is_mixed = keys & _PROBLEM_KEYS and keys & {*FindingPattern.model_fields, "subjects"}
+        is_ambiguous = {"subject", "subjects"} <= keys or {"object", "objects"} <= keys
+        if is_mixed or is_ambiguous or not any(map(keys.issuperset, _REQUIRED)):
+            raise ValueError(
+                "an exception needs either problem with namespace or object, or check with cluster, subject and owner; "
+                f"objects and subjects take lists instead; this one has {', '.join(sorted(keys))}"
+            )
+        return self
+
+    def __str__(self) -> str:
+        owner = f", by {self.owner}" if self.owner else ""
+        return f"until {self.until}{owner}: {self.reason}"
+
+    @property
+    def scope(self) -> str:
+        """The subject, object or namespace that it applies to."""
+        if self.subject or self.object:
+            return self.subject or self.object
+        if self.subjects or self.objects:
+            return listed(self.subjects or self.objects, 2)
+        if self.namespace == "*":
+            return "all namespaces"
+        return f"namespace {self.namespace}"
+
+    @property
+    def label(self) -> str:
+        """A short name for messages, such as ``single-replica on prod: namespace shop``."""
+        where = f" on {self.cluster}" if self.cluster else ""
+        label = f"{self.check or self.problem}{where}: {self.scope}"
+        if self.versions:
+            return ", ".join(filter(None, [label, self.code, f"chart {self.versions}"]))
+        return label
+
+    @property
+    def lists_missing_objects(self) -> bool:
+        """Whether ``findings`` names missing objects or keys. The exceptions of earlier releases name none."""
+        return any(map(_names_missing_object, self.findings))
+
+    def needs_entry_for(self, offender: Offender) -> bool:
+        """Whether it covers a finding only by listing it: one that lists missing objects accepts no others."""
+        return _names_missing_object(offender) and self.lists_missing_objects
+
+    def has_versions_of(self, offender: Offender) -> bool:
+        """Whether it applies to the chart versions of a finding. Without ``versions``, it applies to all."""
+        pattern = _pattern(stable(self.versions) or "*")
+        return pattern.fullmatch(stable(chart_versions.of(offender))) is not None
+
+    def names(self, problem: Problem | Case, offender: Offender) -> bool:
+        """Whether it is an exception for this problem, of which ``offender`` is a finding."""
+        return (
+            self.problem == problem.cause
+            and self.cluster in {"", problem.cluster}
+            and self.namespace in {"", "*", problem.namespace or offender.namespace}
+            and self.object in {"", problem.object}
+            and (not self.objects or problem.object in self.objects)
+        )
+
+    def implies(self, problem: Problem | Case, offender: Offender) -> bool:
+        """Whether it covers a finding of a problem without listing it."""
+        if not self.names(problem, offender) or self.needs_entry_for(offender):
+            return False
+        # The problem of a namespace or a cluster can gain a finding about a new object.
+        return not self.objects or symptoms.is_about(offender, problem.object)
+
+    def for_findings(self, offender: Offender) -> list[Rule]:
+        """Returns the exceptions for single findings that it has for the check and cluster of a finding."""
+        if not self.problem:
+            if (self.check, self.cluster) != (offender.check, offender.cluster):
+                return []
+            if not self.subjects:
+                return [self]
+
+            # The other subjects need no copy if one is the finding's own.
+            own = _escaped(offender.name)
+            subjects = [own] if own in self.subjects else self.subjects
+            return [self.for_subject(subject) for subject in subjects]
+
+        if self.cluster not in {"", offender.cluster}:
+            return []
+        return [
+            self.model_copy(update={**dict(finding), "cluster": offender.cluster})
+            for finding in self.findings
+            if finding.check == offender.check
+        ]
+
+    def for_subject(self, subject: str) -> Rule:
+        """Returns the exception for one of its ``subjects``."""
+        return self.model_copy(update={"subject": subject, "subjects": []})
+
+    def fits(self, offender: Offender, *, foreign: bool) -> bool:
+        """Whether the check, cluster and subject are those of a finding, whatever its cause is."""
+        if not offender.subject or (self.check, self.cluster) != (offender.check, offender.cluster):
+            return False
+
+        subject = stable(self.subject, foreign=foreign)
+        if self.code and connections.is_from_other_tenants(offender.name):
+            return self._fits_connections(subject, offender)
+        if self.code and offender.code:
+            return _pattern(subject).fullmatch(offender.name) is not None
+
+        patterns = legacy_patterns(subject) if offender.code else [_pattern(subject)]
+        return any(
+            pattern.fullmatch(name)
+            for pattern in patterns
+            for name in _names(offender, foreign=foreign)
+        )
+
+    def _fits_connections(self, subject: str, offender: Offender) -> bool:
+        """Whether the subject is that of a finding whose name omits the sources. Earlier releases listed them."""
+        if self.code.startswith((*connections.OPEN_TO_ALL, INCONCLUSIVE)):
+            subject = connections.without_sources(subject)
+        return any(
+            _pattern(subject).fullmatch(name)
+            for name in (offender.name, offender.subject_with_sources)
+        )
+
+    def covers(self, offender: Offender, *, foreign: bool) -> bool:
+        """Whether the exception matches a finding, ignoring its expiry date."""
+        # Accepting a failure does not accept an inconclusive subject, nor the reverse.
+        if (self.code == INCONCLUSIVE) != (offender.code == INCONCLUSIVE):
+            return False
+        if not self.fits(offender, foreign=foreign):
+            return False
+        # A connection that has opened since is not accepted.
+        if self.targets and connections.has_opened(offender.subject_with_sources, self.targets):
+            return False
+        if self.code and offender.code:
+            return stable(self.code, foreign=foreign) == offender.code
+
+        # The exception or the finding has no code, so their texts decide.
+        subject = stable(self.subject, foreign=foreign)
+        cause = cause_of(self.cause, foreign=foreign)
+        if (
+            cause
+            and cause == offender.cause
+            and any(map(_pattern(subject).fullmatch, _names(offender, foreign=foreign)))
+        ):
+            return True
+
+        return bool(offender.code) and legacy_findings.has_code(subject, cause, offender.code)
+
+    def claims(self, offender: Offender, *, foreign: bool) -> list[narrowing.Claim]:
+        """Returns what the exception accepts, for comparison with a finding that it does not cover exactly."""
+        name = stable(self.subject, foreign=foreign).replace(r"\*", "*")
+        if self.code and self.fits(offender, foreign=foreign):
+            name = offender.subject_with_sources
+
+        # An entry of `findings` has no cause, which would name the binding, but the object of its problem is that.
+        binding_kind = "ClusterRoleBinding" if self.object.startswith("ClusterRoleBinding ") else ""
+        code = stable(self.code, foreign=foreign)
+        claims = narrowing.claims(name, code, self.cause, self.targets, binding_kind)
+        return [
+            claim for claim in claims if narrowing.holder(claim) == narrowing.holder(offender.claim)
+        ]
+
+    def same_finding(self, other: Rule) -> bool:
+        """Whether two exceptions are for the same finding or problem, whatever their dates, owners and reasons."""
+        keys = _PROBLEM_KEYS - {"findings"} | {"check", "cluster", "uid", "subject", "subjects"}
+        if any(getattr(self, key) != getattr(other, key) for key in (*keys, "versions")):
+            return False
+        if self.code and other.code:
+            return self.code == other.code
+        return self.cause == other.cause
+
+
+def _names_missing_object(finding: Offender | FindingPattern) -> bool:
+    return finding.check in _REFERENCE_CHECKS and finding.code.startswith(_MISSING_OBJECT_CODES)
+
+
+def _names(offender: Offender, *, foreign: bool) -> set[str]:
+    """Returns the names to match. An exception without a code may use the full subject instead of the shorter name."""
+    if offender.code:
+        return {offender.name, stable(offender.subject, foreign=foreign)}
+    return {offender.name}
+
+
+@lru_cache(maxsize=4096)
+def _pattern(subject: str) -> re.Pattern[str]:
+    r"""Compiles the subject of an exception, in which ``*`` stands for any text and ``\*`` for a star."""
+    wildcards = {"*": ".*", r"\*": r"\*"}
+    parts = [wildcards.get(part) or re.escape(part) for part in _STAR.split(subject)]
+    return re.compile("".join(parts), re.DOTALL)
+
+
+@lru_cache(maxsize=4096)
+def legacy_patterns(subject: str) -> list[re.Pattern[str]]:
+    """Returns the patterns for a subject, and for each name that a check may report for the same object today."""
+    return [_pattern(name) for name in legacy_findings.names(subject)]
+
+
+class ExceptionsFile(PlanModel):
+    """The file."""
+
+    exceptions: Annotated[
+        list[Rule], BeforeValidator(lambda value: [] if value is None else value)
+    ] = Field(description="the accepted problems and findings")
+
+
+def read(path: Path) -> list[Rule]:
+    """Reads an exceptions file. Raises `FileProblems` with all errors, each with line and field."""
+    text = encoding.read(path)
+    if is_blank(text):
+        return []
+    return models.load_text(text, str(path), ExceptionsFile).exceptions
+
+
+def rule_for(
+    offender: Offender, model: ReportModel, *, until: date, reason: str, owner: str
+) -> Rule:
+    """Returns an exception for one finding. On a cluster that k8sha did not create, it is tied to the cluster's UID."""
+    uid = _uid(offender.cluster, model)
+    keys = dict(_pattern_of(offender, offender.cause))
+    return Rule(
+        **keys,
+        cluster=offender.cluster,
+        uid=uid,
+        reason=reason,
+        owner=owner,
+        until=until,
+        versions=chart_versions.of(offender),
+    )
+
+
+def rule_for_subjects(chosen: Sequence[Offender], model: ReportModel, **keys: Any) -> Rule:
+    """Returns one exception, with these further keys, for findings with the same check, cluster and cause code."""
+    first = chosen[0]
+    subjects = sorted({_escaped(offender.name) for offender in chosen})
+    uid = _uid(first.cluster, model)
+    return Rule(
+        check=first.check,
+        subjects=subjects,
+        code=first.code,
+        cluster=first.cluster,
+        uid=uid,
+        **keys,
+    )
+
+
+def _uid(name: str, model: ReportModel) -> str:
+    """Returns the UID of a cluster that k8sha did not create. Empty for another cluster."""
+    uids = next((cluster.uids for cluster in model.clusters if cluster.name == name), ())
+    return uids[0] if name in foreign_clusters(model) and len(uids) == 1 else ""
+
+
+def rule_for_objects(chosen: Sequence[Problem], **keys: Any) -> Rule:
+    """Like `rule_for_problems`, for exactly the objects of the problems."""
+    return rule_for_problems(chosen, objects=sorted({problem.object for problem in chosen}), **keys)
+
+
+def rule_for_problems(chosen: Sequence[Problem], **keys: Any) -> Rule:
+    """Returns one exception, with these further keys, for problems with the same cause and cluster."""
+    first = chosen[0]
+    rule = Rule(problem=first.cause, cluster=first.cluster, **keys)
+
+    # A finding that says more than the cause does, such as a permission, is accepted only if it is listed.
+    patterns: dict[str, FindingPattern] = {}
+    for problem in chosen:
+        for offender in problem.findings:
+            is_other_object = rule.objects and not symptoms.is_about(offender, problem.object)
+            is_implied = symptoms.is_implied(offender, problem.cause)
+            if is_other_object or not is_implied or _names_missing_object(offender):
+                cause = "" if offender.code else offender.cause
+                patterns[offender.id] = _pattern_of(offender, cause)
+
+    return rule.model_copy(update={"findings": list(patterns.values())})
+
+
+def _escaped(name: str) -> str:
+    """Escapes each star in the name of a finding, so that it is no wildcard."""
+    return name.replace("*", r"\*")
+
+
+def _pattern_of(offender: Offender, cause: str) -> FindingPattern:
+    """Returns the keys that match exactly this finding."""
+    return FindingPattern(
+        check=offender.check,
+        subject=_escaped(offender.name),
+        code=offender.code,
+        cause=cause,
+        targets=list(offender.targets),
+    )

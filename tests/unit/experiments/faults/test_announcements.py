@@ -1,0 +1,58 @@
+"""What the running measurements learn of the experiments of a test."""
+
+from __future__ import annotations
+
+from typing import Any
+from unittest.mock import MagicMock
+
+import pytest
+
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.faults import experiment, runner
+from pytest_k8sha.experiments.faults.chaos_mesh import build
+from pytest_k8sha.experiments.faults.chaos_mesh.manifest import MeshObject
+from pytest_k8sha.experiments.faults.engine import Candidates, Observation, Target
+from pytest_k8sha.experiments.probes.fault_events import observing
+from pytest_k8sha.plugin.fixture_support.chaos_arguments import Wanted
+from pytest_k8sha.plugin.fixture_support.chaos_fixture import Chaos
+
+FAULT = build.pod_failure(build.Selected("test-1", {"app": "web"}), hold="1s")
+
+
+@pytest.fixture
+def calls(monkeypatch: pytest.MonkeyPatch) -> Any:
+    """Both the engine, whose target is the last replica, and a measurement. It records the order of their calls."""
+    mock = MagicMock()
+    mock.resolve.return_value = Candidates((Target("Pod", "web-0", "test-1"),), 1, "pods")
+    mock.risks.return_value = {"outage": ["no pod would remain"]}
+    mock.steady.return_value = Observation(holds=True, seen="ready")
+    mock.observe.return_value = Observation(holds=True, seen="not ready")
+    mock.recover.return_value = "deleted"
+    monkeypatch.setattr(runner, "engine_for", lambda *_: mock)
+    monkeypatch.setattr(experiment, "ClusterLock", MagicMock())
+    return mock
+
+
+@pytest.fixture
+def chaos() -> Chaos:
+    cluster = MagicMock(ceiling=Impact.DISRUPT)
+    cluster.running_test.ready_namespaces.return_value = ["test-1"]
+    return Chaos(cluster, Wanted((), None, None), Judge(), {}, compare=False)
+
+
+def test_measurements_finish_before_the_fault_is_undone(chaos: Chaos, calls: Any) -> None:
+    expected = ["before_fault", "inject", "mark", "await_recovery", "before_undo", "recover"]
+
+    with observing(calls):
+        chaos.run(FAULT)
+
+    assert [name for name, *_ in calls.method_calls if name in expected] == expected
+
+
+def test_chaos_mesh_does_not_end_the_fault_of_a_long_block(chaos: Chaos, calls: Any) -> None:
+    with chaos.running(FAULT):
+        [plan] = calls.inject.call_args.args
+
+    duration = MeshObject.of(plan.order).bounded().object["spec"]["duration"]
+    assert int(duration.removesuffix("s")) > 600

@@ -1,0 +1,53 @@
+"""Only a change that is known to have reached the pods counts as a fault. The objects are in memory."""
+
+from __future__ import annotations
+
+from copy import deepcopy
+from unittest.mock import MagicMock
+
+import pytest
+
+from pytest_k8sha.experiments.probes.fault_scope import watch
+
+
+def named(kind, **fields):
+    return {"kind": kind, "metadata": {"name": "shop", "namespace": "shop", "uid": kind}, **fields}
+
+
+VOLUMES = [{"configMap": {"name": "shop"}}, {"secret": {"secretName": "shop"}}]
+OBJECTS = {
+    "Namespace": named("Namespace"),
+    "Pod": named("Pod", spec={"containers": [], "volumes": VOLUMES}),
+    "Service": named("Service", spec={"selector": {"app": "shop"}}),
+    "ConfigMap": named("ConfigMap", data={"colour": "red"}),
+    "Secret": named("Secret", data={"colour": "cmVk"}),
+    "NetworkPolicy": named("NetworkPolicy", spec={"podSelector": {}}),
+}
+
+
+@pytest.mark.parametrize(
+    ("kind", "fields", "counts"),
+    [
+        ("ConfigMap", {"data": {"colour": "blue"}}, False),
+        ("Secret", {"data": {"colour": "Ymx1ZQ=="}}, False),
+        ("NetworkPolicy", {"spec": {"podSelector": {}, "ingress": [{}]}}, False),
+        ("Service", {"spec": {"selector": {"app": "other"}}}, True),
+        ("Pod", {"metadata": {"name": "other", "namespace": "shop", "uid": "other"}}, True),
+    ],
+)
+def test_a_change_that_may_take_effect_later_is_no_fault(monkeypatch, kind, fields, counts):
+    monkeypatch.setattr(watch, "running_test", MagicMock(needs_fault=True))
+    objects = deepcopy(OBJECTS)
+
+    def resource(_, listed):
+        items = [objects[listed]] if listed in objects else []
+        return MagicMock(list=lambda *_, **__: deepcopy(items))
+
+    cluster = MagicMock(resource=resource)
+    cluster.guard.namespaces = ["shop"]
+
+    fault_watch = watch.FaultWatch(cluster)
+    with fault_watch.running():
+        objects[kind].update(fields)
+
+    assert (not fault_watch.doubt("service/shop")) is counts

@@ -1,0 +1,100 @@
+"""`users.failed` is a number only where the samples support one."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from unittest.mock import Mock, patch
+
+import pytest
+
+from pytest_k8sha.core.errors import Inconclusive, UsageError
+from pytest_k8sha.experiments.probes.objective import Objective
+from pytest_k8sha.experiments.probes.outage import Fault, Outage
+from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
+from pytest_k8sha.experiments.traffic.traffic_result import TrafficResult
+from pytest_k8sha.experiments.traffic.users import MeasuredUsers
+
+
+def outage(course: str, broken: str = "") -> Outage:
+    """Twenty samples a second: ``.`` succeeded, ``x`` was refused, ``?`` was not sent."""
+    outcomes = {".": RequestOutcome.OK, "x": RequestOutcome.REFUSED, "?": RequestOutcome.MISSED}
+    samples = [
+        Sample(k, 1 + k / 20, 1 + k / 20, 1.01 + k / 20, outcomes[sign])
+        for k, sign in enumerate(course)
+    ]
+    return Outage(samples, [Fault("a lost zone", 1.5, 1.5)], broken=broken, began=1.0)
+
+
+def end_block(users: MeasuredUsers, samples: Outage) -> None:
+    """Ends a block of traffic that has measured these samples, without a report."""
+    watch = Mock(events=[], doubt="")
+    watch.probe.outage.return_value = samples
+    with patch.object(TrafficResult, "_report"):
+        TrafficResult("service/shop", watch, users, "", Mock()).conclude("")
+
+
+@pytest.mark.parametrize(
+    ("samples", "reason"),
+    [
+        (outage(""), "only 0 requests"),
+        (outage("." * 99, "the process died"), "died"),
+        (outage("...?" * 20), "20 of 80 requests were not sent"),
+        (outage("." * 200 + "?" * 21 + "." * 200), "no request was sent for 1 s"),
+    ],
+)
+def test_incomplete_traffic_has_no_figures(samples: Outage, reason: str) -> None:
+    """The end of the block raises, and so does each figure for a test that caught that."""
+    users = MeasuredUsers("service/shop", 20)
+    with pytest.raises(Inconclusive, match=reason):
+        end_block(users, samples)
+    with pytest.raises(Inconclusive, match=reason):
+        _ = users.failed
+
+
+@pytest.mark.parametrize(
+    "objective", ["downtime <= 2s", "longest <= 2s", "recovery <= 2s", "availability >= 99%"]
+)
+@pytest.mark.parametrize(
+    "samples",
+    [
+        outage(""),
+        outage("." * 200, "the process died"),
+        outage("." * 200 + "?" * 41 + "." * 200),
+        outage("." * 200 + "?" * 41),
+    ],
+)
+def test_incomplete_traffic_meets_no_objective(samples: Outage, objective: str) -> None:
+    """An outage that misses the objective may lie in the time without requests."""
+    users = MeasuredUsers("service/shop", 20)
+    with pytest.raises(Inconclusive):
+        end_block(users, replace(samples, objective=Objective.parse(objective)))
+    with pytest.raises(Inconclusive):
+        _ = users.downtime
+
+
+def test_a_gap_that_the_objective_allows_as_downtime_passes() -> None:
+    """The objective holds even if the service was down throughout the gap. The count of failures is still unknown."""
+    users = MeasuredUsers("service/shop", 20)
+    samples = outage("." * 200 + "?" * 21 + "." * 200)
+    end_block(users, replace(samples, objective=Objective.parse("downtime <= 2s")))
+    with pytest.raises(Inconclusive):
+        _ = users.failed
+
+
+def test_failures_are_counted_and_described() -> None:
+    """Only after the block: before its end, requests that will fail are under way."""
+    users = MeasuredUsers("service/shop", 20)
+    with pytest.raises(UsageError, match="after the with block"):
+        _ = users.failed
+    users.conclude(outage("." * 20 + "x.x?" + "." * 20))
+    assert (users.failed, users.sent) == (2, 43)
+    assert repr(users) == "<2 of 43 requests to service/shop failed from 1.0 s to 1.1 s: 2 refused>"
+
+
+@pytest.mark.parametrize(("taken_back", "bounded"), [(2.5, False), (4.5, True)])
+def test_an_outage_that_the_test_ended_has_no_length(taken_back: float, bounded: bool) -> None:
+    """A service with all its pods in the lost zone must not pass because the zone came back soon."""
+    users = MeasuredUsers("service/shop", 20)
+    users.fault_ends.append(taken_back)
+    users.conclude(outage("." * 20 + "x" * 20 + "." * 60))
+    assert (users.recovery < 90, users.downtime < 90) == (bounded, bounded)

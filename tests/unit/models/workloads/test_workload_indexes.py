@@ -1,0 +1,43 @@
+"""The lookup tables that earlier releases offered, and what importing the rules loads."""
+
+from __future__ import annotations
+
+import sys
+
+from pytest_k8sha.core.runtime import processes
+from pytest_k8sha.models.workloads.model import Inventory, Workload
+
+
+def test_indexes_have_the_tables_of_earlier_releases() -> None:
+    web, idle = (
+        Workload(
+            {
+                "kind": "Deployment",
+                "metadata": {"name": name, "namespace": "shop"},
+                "spec": {"replicas": count},
+            }
+        )
+        for name, count in (("web", 5), ("idle", 0))
+    )
+    target = {"kind": "Deployment", "name": "web"}
+    scaler = {
+        "metadata": {"name": "web", "namespace": "shop"},
+        "spec": {"scaleTargetRef": target, "minReplicas": 3},
+    }
+    indexes = Inventory(workloads=[web, idle], autoscalers=[scaler]).indexes
+    assert (indexes.minimums, indexes.scalable, indexes.domains) == (
+        {("Deployment", "shop", "web"): 3},
+        [web],
+        {},
+    )
+
+
+def test_system_namespaces_are_loaded_on_first_use() -> None:
+    program = (
+        "import sys; from pytest_k8sha.models.workloads import namespaces; "
+        "print('pytest_k8sha.systems' in sys.modules, 'rook-ceph' in namespaces.SYSTEM)"
+    )
+    assert processes.run([sys.executable, "-c", program], timeout=60).stdout.split() == [
+        "False",
+        "True",
+    ]

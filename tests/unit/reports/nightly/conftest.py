@@ -1,3 +1,0 @@
-from tests.unit.reports.nightly.test_nightly import site
-
-__all__ = ["site"]
