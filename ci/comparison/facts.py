@@ -30,6 +30,7 @@ MEASURED = {"diagnostics", "tables", "measures", "timelines", "facts", "teardown
 PER_RUN = (
     (re.compile(r"r\d{8}-\d{6}-[0-9a-f]{6}"), "RUN"),
     (re.compile(r"127\.0\.0\.1:\d+"), "127.0.0.1:PORT"),
+    (re.compile(r"\babsent-[0-9a-f]{10}"), "absent-RANDOM"),  # a namespace that must not exist
 )
 
 PAGING = {"continue", "resourceVersion", "timeout", "timeoutSeconds"}
@@ -167,7 +168,7 @@ def _own_events(log: str) -> Iterator[dict[str, Any]]:
 
 
 def _without_paging(url: str) -> str:
-    parts = urlsplit(url)
+    parts = urlsplit(_without_names_of_run(url))
     query = sorted(f"{key}={value}" for key, value in parse_qsl(parts.query) if key not in PAGING)
     return f"{parts.path}?{'&'.join(query)}".removesuffix("?")
 
