@@ -18,11 +18,6 @@ from pytest_k8sha.drills.continuity.index.entries import AcceptedFinding, Except
 if TYPE_CHECKING:
     from datetime import date
 
-    from pytest_k8sha.results.findings import Offender
-
-SARIF = "findings.sarif"
-"""The report of a night that has its failed findings, and marks the accepted ones."""
-
 
 @dataclass
 class AppliedException:
@@ -34,11 +29,6 @@ class AppliedException:
     unfixed: set[str] = field(default_factory=set)
     """Its findings that failed on a later night, without any exception."""
     unfixed_on: set[date] = field(default_factory=set)
-
-
-def finding_name(finding: Offender) -> str:
-    """Returns a name such as ``prod/Deployment shop/web (AVL-WRK-001)``."""
-    return f"{finding.cluster or 'fleet'}/{finding.name or finding.check} ({finding.check})"
 
 
 class ExceptionLog:

@@ -11,11 +11,11 @@ from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
-from pytest_k8sha.audits.night_exceptions import SARIF
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.drills.continuity.index import entries
+from pytest_k8sha.nightly.night import SARIF
 from pytest_k8sha.results.fields import moment
 
 if TYPE_CHECKING:

@@ -14,13 +14,13 @@ from pydantic import BaseModel, Field, ValidationError
 
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.results import copies
-from pytest_k8sha.results.comparison import hidden_findings
-from pytest_k8sha.results.comparison.compare import by_key, continued, coverage_of
-from pytest_k8sha.results.comparison.hidden_findings import OpenFinding
 from pytest_k8sha.results.findings import Offender, index, match, offenders
 from pytest_k8sha.results.problems import Problem, object_problems, symptoms
 from pytest_k8sha.results.problems.combining import combine_problems
 from pytest_k8sha.results.threshold import is_open, unproved
+from pytest_k8sha.results.tracking import hidden_findings
+from pytest_k8sha.results.tracking.compare import by_key, continued, coverage_of
+from pytest_k8sha.results.tracking.hidden_findings import OpenFinding
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.model import ReportModel, Result

@@ -14,7 +14,6 @@ from pytest_k8sha.nightly.baseline import ClusterBaseline, problem_ids
 from pytest_k8sha.results import copies, threshold
 from pytest_k8sha.results.answers import text as answers_text
 from pytest_k8sha.results.answers.questions import is_nothing_broken, run_answers
-from pytest_k8sha.results.comparison import hidden_findings
 from pytest_k8sha.results.exceptions import accept_all
 from pytest_k8sha.results.findings import (
     Offender,
@@ -30,6 +29,7 @@ from pytest_k8sha.results.problems import Problem, TodoItem, problems, todo_list
 from pytest_k8sha.results.recovery.table import recovery_table
 from pytest_k8sha.results.screen import ScreenSection, cut, fit, listing
 from pytest_k8sha.results.terminal import Overview, reference
+from pytest_k8sha.results.tracking import hidden_findings
 
 if TYPE_CHECKING:
     from pytest_k8sha.nightly.outcome import NightOutcome

@@ -25,6 +25,8 @@ if TYPE_CHECKING:
     """Checks the named cluster and writes its record, given the earlier one. Raises `K8shaError` if it does not
     finish."""
 
+SARIF = "findings.sarif"
+"""The report of a night that has its failed findings, and marks the accepted ones."""
 HEARTBEAT = 10.0
 """Seconds between the heartbeats of a shard."""
 

@@ -10,7 +10,6 @@ from itertools import count
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha import results as reports
-from pytest_k8sha.audits.night_exceptions import SARIF, finding_name
 from pytest_k8sha.core.errors import EnvironmentFailure, describe
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.limits import LimitExceeded
@@ -18,12 +17,14 @@ from pytest_k8sha.core.safety.redact import Redactor
 from pytest_k8sha.drills.continuity import cluster_facts
 from pytest_k8sha.drills.continuity.index import entries
 from pytest_k8sha.drills.continuity.index.writer import IndexWriter, SupportsListing
+from pytest_k8sha.nightly.night import SARIF
 from pytest_k8sha.results.exceptions import apply
 from pytest_k8sha.results.findings import offenders
 
 if TYPE_CHECKING:
     from pytest_k8sha.nightly.night import Night
     from pytest_k8sha.nightly.outcome import NightOutcome
+    from pytest_k8sha.results.findings import Offender
     from pytest_k8sha.results.model import ReportModel
     from pytest_k8sha.results.store import Store
 
@@ -157,6 +158,11 @@ def _exceptions(model: ReportModel) -> Iterator[entries.ExceptionEntry]:
     accepted = grouped((found.accepted, found) for found in offenders(model) if found.accepted)
     for justification, findings in accepted.items():
         named = [
-            entries.AcceptedFinding(id=found.id, name=finding_name(found)) for found in findings
+            entries.AcceptedFinding(id=found.id, name=_finding_name(found)) for found in findings
         ]
         yield entries.ExceptionEntry(justification=masked(justification), findings=tuple(named))
+
+
+def _finding_name(finding: Offender) -> str:
+    """Returns a name such as ``prod/Deployment shop/web (AVL-WRK-001)``."""
+    return f"{finding.cluster or 'fleet'}/{finding.name or finding.check} ({finding.check})"

@@ -13,8 +13,8 @@ from pytest_k8sha import results as reports
 from pytest_k8sha.core import temporary
 from pytest_k8sha.core.model import PLATFORM
 from pytest_k8sha.nightly.baseline import Baseline, Changes, changes
+from pytest_k8sha.nightly.night import SARIF, Night
 from pytest_k8sha.results import threshold
-from pytest_k8sha.results.comparison import hidden_findings
 from pytest_k8sha.results.exceptions import Exceptions, Rule, apply
 from pytest_k8sha.results.findings import Offender, offenders
 from pytest_k8sha.results.formats import exports
@@ -22,10 +22,10 @@ from pytest_k8sha.results.model import ReportModel, Selection, severity_rank
 from pytest_k8sha.results.ownership import exposure
 from pytest_k8sha.results.ownership.teams import narrow, select, team_names
 from pytest_k8sha.results.problems import Problem, problems
+from pytest_k8sha.results.tracking import hidden_findings
 
 if TYPE_CHECKING:
-    from pytest_k8sha.nightly.night import Night
-    from pytest_k8sha.results.comparison.hidden_findings import OpenFinding
+    from pytest_k8sha.results.tracking.hidden_findings import OpenFinding
 
 
 TEAMS = "teams"
@@ -233,7 +233,7 @@ class NightOutcome:
                 [], out, model=self.model, earlier=earlier, exceptions=self.exceptions
             )
 
-        sarif = out / "findings.sarif"
+        sarif = out / SARIF
         junit = out / "junit.xml"
         exports.write(
             self.model, sarif=sarif, junit=junit, new={offender.id for _, offender in self.new}

@@ -21,11 +21,11 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.core.verdicts.judge import CONTROL
 from pytest_k8sha.results import connections, copies, legacy_findings, searches
-from pytest_k8sha.results.comparison import narrowing
-from pytest_k8sha.results.comparison.unread import Unread
 from pytest_k8sha.results.merge import recorded_result
 from pytest_k8sha.results.model import Finding, ReportModel, Result
 from pytest_k8sha.results.ownership.owners import namespace_of
+from pytest_k8sha.results.tracking import narrowing
+from pytest_k8sha.results.tracking.unread import Unread
 
 VARIES = "…"
 """The placeholder for text that varies between runs."""

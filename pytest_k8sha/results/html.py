@@ -64,8 +64,8 @@ from pytest_k8sha.whatif.views import answer, heat_map
 if TYPE_CHECKING:
     from jinja2 import Environment
 
-    from pytest_k8sha.results.comparison.compare import Comparison
     from pytest_k8sha.results.exceptions import Exceptions
+    from pytest_k8sha.results.tracking.compare import Comparison
 
 TEMPLATES = Path(__file__).parent / "templates"
 

@@ -152,7 +152,7 @@ def by_reason(results: Iterable[Result]) -> list[tuple[str, list[Result]]]:
 
 def changes(model: ReportModel, earlier: ReportModel, n: int = 5) -> list[str]:
     """Lists the changes since an ``earlier`` report, with up to ``n`` lines of each kind."""
-    from pytest_k8sha.results.comparison.compare import compare
+    from pytest_k8sha.results.tracking.compare import compare
 
     comparison = compare(model, earlier)
     verdicts = f"{plural(len(comparison.worse), 'verdict')} worse, {len(comparison.better)} better"

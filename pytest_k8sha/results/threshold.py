@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.model import Severity, Verdict
 from pytest_k8sha.core.reason_code import ReasonCode
 from pytest_k8sha.core.verdicts.judge import CONTROL
-from pytest_k8sha.results.comparison.unread import Unread
 from pytest_k8sha.results.findings import offenders
 from pytest_k8sha.results.labels import plural
 from pytest_k8sha.results.model import ReportModel, Result, severity_rank
 from pytest_k8sha.results.not_checked.open_results import is_open as is_open
 from pytest_k8sha.results.problems import Problem, problems
+from pytest_k8sha.results.tracking.unread import Unread
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.exceptions import Exceptions
@@ -178,8 +178,8 @@ def _compare(
     model: ReportModel, earlier: ReportModel
 ) -> tuple[set[str], dict[tuple[str, str, str], Result]]:
     """Returns the ids of the new findings, and the earlier results of the clusters that were not replaced."""
-    from pytest_k8sha.results.comparison.compare import compare
     from pytest_k8sha.results.ownership.teams import comparable
+    from pytest_k8sha.results.tracking.compare import compare
 
     changes = compare(model, earlier)
     new_ids = {offender.id for offender in changes.findings_new}

@@ -251,7 +251,7 @@ def _read_period(
 
 def _download(location: str, folder: Path) -> Path:
     """Copies the index, the records and the SARIF reports of a remote store into a folder, and returns the folder."""
-    from pytest_k8sha.audits.night_exceptions import SARIF
+    from pytest_k8sha.nightly.night import SARIF
     from pytest_k8sha.nightly.night_index import copy_index
     from pytest_k8sha.nightly.stored_history import record_keys
     from pytest_k8sha.results.store import FolderStore, open_store

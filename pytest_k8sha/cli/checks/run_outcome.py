@@ -13,9 +13,9 @@ from pytest_k8sha.cli.app import INTERRUPTED
 from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
-    from pytest_k8sha.results.comparison.hidden_findings import OpenFinding
     from pytest_k8sha.results.exceptions import Exceptions, Rule
     from pytest_k8sha.results.model import ReportModel
+    from pytest_k8sha.results.tracking.hidden_findings import OpenFinding
 
 OTHER_ROWS = 7
 """The rows of the screen that the progress lines and pytest take, and a line of a calling script."""
@@ -55,8 +55,8 @@ class RunOutcome:
     def track_open_findings(self, archived: Path | None) -> None:
         """Sets `hidden`, and updates the open findings of the output folder. ``archived`` is its previous record."""
         from pytest_k8sha.results import load
-        from pytest_k8sha.results.comparison import hidden_findings
-        from pytest_k8sha.results.comparison.open_findings import OpenFindings, lasting_uids
+        from pytest_k8sha.results.tracking import hidden_findings
+        from pytest_k8sha.results.tracking.open_findings import OpenFindings, lasting_uids
 
         if not lasting_uids(self.model):
             return
@@ -81,8 +81,8 @@ class RunOutcome:
     @cached_property
     def reasons(self) -> list[str]:
         """The reasons why the run fails."""
-        from pytest_k8sha.results.comparison import hidden_findings
         from pytest_k8sha.results.threshold import reasons
+        from pytest_k8sha.results.tracking import hidden_findings
 
         found = reasons(self.model, self.level, self.before, self.exceptions)
         if self.hidden:
@@ -151,7 +151,7 @@ class RunOutcome:
             console.say(line)
 
     def _show_hidden(self, *, details: bool) -> None:
-        from pytest_k8sha.results.comparison import hidden_findings
+        from pytest_k8sha.results.tracking import hidden_findings
 
         lines = hidden_findings.lines(self.hidden)
         rest = lines[_HIDDEN_SHOWN:]

@@ -100,10 +100,10 @@ def report(
     from pytest_k8sha.drills import report as drill
     from pytest_k8sha.results import as_json as data
     from pytest_k8sha.results import html, load, make, screen, shared_values, terminal
-    from pytest_k8sha.results.comparison.compare import compare
     from pytest_k8sha.results.exceptions import apply
     from pytest_k8sha.results.formats import exports, pdf
     from pytest_k8sha.results.ownership import teams
+    from pytest_k8sha.results.tracking.compare import compare
 
     current_files = recorded_run.record_files(records)
     earlier_files = recorded_run.record_files(earlier)

@@ -14,7 +14,7 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.lint.engine import source
 from pytest_k8sha.lint.engine.finding import without_indexes
 from pytest_k8sha.results import legacy_findings
-from pytest_k8sha.results.comparison import narrowing
+from pytest_k8sha.results.tracking import narrowing
 
 if TYPE_CHECKING:
     from pathlib import Path

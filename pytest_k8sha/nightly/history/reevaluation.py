@@ -10,15 +10,15 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import CONTROL
 from pytest_k8sha.nightly.history.fault_table.evidence import identity
 from pytest_k8sha.results import copies
-from pytest_k8sha.results.comparison.compare import Key, by_key
-from pytest_k8sha.results.comparison.coverage import (
+from pytest_k8sha.results.findings import Offender, stable
+from pytest_k8sha.results.tracking.compare import Key, by_key
+from pytest_k8sha.results.tracking.coverage import (
     WORKLOAD_KINDS,
     Coverage,
     Workloads,
     all_kept,
     with_objects,
 )
-from pytest_k8sha.results.findings import Offender, stable
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.model import ClusterView, ReportModel

@@ -12,15 +12,15 @@ from typing import TYPE_CHECKING, Literal
 
 from pytest_k8sha.nightly.history.fault_table.trials import TRIALS
 from pytest_k8sha.nightly.history.reevaluation import Reevaluation
-from pytest_k8sha.results.comparison.compare import Key, continued
 from pytest_k8sha.results.fields import moment
 from pytest_k8sha.results.findings import Offender, foreign_clusters, index
 from pytest_k8sha.results.findings import match as match_findings
 from pytest_k8sha.results.model import ReportModel, severity_rank
 from pytest_k8sha.results.problems import Problem, object_problems, symptoms
+from pytest_k8sha.results.tracking.compare import Key, continued
 
 if TYPE_CHECKING:
-    from pytest_k8sha.results.comparison.coverage import Coverage
+    from pytest_k8sha.results.tracking.coverage import Coverage
 
 State = Literal["open", "worse", "absorbed", "not evaluated", "fixed", "deleted"]
 

@@ -5,21 +5,20 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.results.comparison import narrowing
 from pytest_k8sha.results.findings import INCONCLUSIVE, Offender
-from pytest_k8sha.results.problems import Problem, symptoms
+from pytest_k8sha.results.problems import symptoms
+from pytest_k8sha.results.tracking import narrowing
 
 if TYPE_CHECKING:
     from datetime import date
 
-    from pytest_k8sha.nightly.history.tracker import Case
-    from pytest_k8sha.results.exceptions.rules import Rule
+    from pytest_k8sha.results.exceptions.rules import KnownProblem, Rule
 
 
 def covering(
     rules: Sequence[Rule],
     offender: Offender,
-    problem: Problem | Case | None,
+    problem: KnownProblem | None,
     peers: Iterable[Offender],
     today: date,
     *,

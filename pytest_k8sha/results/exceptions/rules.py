@@ -12,7 +12,7 @@ import re
 from collections.abc import Sequence
 from functools import lru_cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, TypeVar
+from typing import TYPE_CHECKING, Annotated, Any, Protocol, TypeVar
 
 from pydantic import (
     BeforeValidator,
@@ -26,15 +26,14 @@ from pydantic import (
 from pytest_k8sha.core.plan_file import Date, PlanModel
 from pytest_k8sha.core.yaml_io import encoding, is_blank, models
 from pytest_k8sha.results import chart_versions, connections, legacy_findings
-from pytest_k8sha.results.comparison import narrowing
 from pytest_k8sha.results.findings import INCONCLUSIVE, Offender, cause_of, foreign_clusters, stable
 from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.problems import Problem, symptoms
+from pytest_k8sha.results.tracking import narrowing
 
 if TYPE_CHECKING:
     from datetime import date
 
-    from pytest_k8sha.nightly.history.tracker import Case
     from pytest_k8sha.results.model import ReportModel
 
 _STAR = re.compile(r"(\\\*|\*)")
@@ -53,6 +52,25 @@ _T = TypeVar("_T")
 # Not a `type` statement, in which pydantic ignores `exclude_if`.
 _Optional = Annotated[_T, Field(exclude_if=operator.not_)]
 """A field that is omitted from the output while it is empty."""
+
+
+class KnownProblem(Protocol):
+    """What an exception needs to know about a problem, whether it is from a run or from the history."""
+
+    @property
+    def cause(self) -> str: ...
+
+    @property
+    def cluster(self) -> str: ...
+
+    @property
+    def namespace(self) -> str: ...
+
+    @property
+    def object(self) -> str: ...
+
+    @property
+    def suggestion(self) -> bool: ...
 
 
 class FindingPattern(PlanModel):
@@ -170,7 +188,7 @@ class Rule(FindingPattern):
         pattern = _pattern(stable(self.versions) or "*")
         return pattern.fullmatch(stable(chart_versions.of(offender))) is not None
 
-    def names(self, problem: Problem | Case, offender: Offender) -> bool:
+    def names(self, problem: KnownProblem, offender: Offender) -> bool:
         """Whether it is an exception for this problem, of which ``offender`` is a finding."""
         return (
             self.problem == problem.cause
@@ -180,7 +198,7 @@ class Rule(FindingPattern):
             and (not self.objects or problem.object in self.objects)
         )
 
-    def implies(self, problem: Problem | Case, offender: Offender) -> bool:
+    def implies(self, problem: KnownProblem, offender: Offender) -> bool:
         """Whether it covers a finding of a problem without listing it."""
         if not self.names(problem, offender) or self.needs_entry_for(offender):
             return False

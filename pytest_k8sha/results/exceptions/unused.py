@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.results import chart_versions
-from pytest_k8sha.results.comparison.coverage import Coverage
 from pytest_k8sha.results.exceptions.rules import Rule, legacy_patterns
 from pytest_k8sha.results.findings import foreign_clusters, of_result, stable
 from pytest_k8sha.results.ownership import exposure
 from pytest_k8sha.results.ownership.teams import may_hide
 from pytest_k8sha.results.problems.cause_table import cause_table
+from pytest_k8sha.results.tracking.coverage import Coverage
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.model import ReportModel

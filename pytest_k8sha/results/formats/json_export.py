@@ -102,7 +102,7 @@ def _map(dependencies: DependencyMap) -> dict[str, Any]:
 
 
 def _comparison(model: ReportModel, earlier: ReportModel | None) -> dict[str, Any] | None:
-    from pytest_k8sha.results.comparison.compare import compare
+    from pytest_k8sha.results.tracking.compare import compare
 
     return asdict(compare(model, earlier)) if earlier else None
 

@@ -20,7 +20,7 @@ def changes(model: ReportModel, earlier: ReportModel | None) -> Iterator[ScreenS
     if earlier is None:
         return
 
-    from pytest_k8sha.results.comparison.compare import compare
+    from pytest_k8sha.results.tracking.compare import compare
 
     comparison = compare(model, earlier)
     new = comparison.findings_new

@@ -8,8 +8,8 @@ from itertools import product
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import UNASSIGNED, ObjectRef, Verdict
-from pytest_k8sha.results.comparison.narrowing import grants_any
 from pytest_k8sha.results.model import Finding
+from pytest_k8sha.results.tracking.narrowing import grants_any
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.ownership.owners import Owners

@@ -6,12 +6,12 @@ from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.results.comparison import narrowing
 from pytest_k8sha.results.model import severity_rank
 from pytest_k8sha.results.problems import joining
 from pytest_k8sha.results.problems.cause_table import Cause, cause_table
 from pytest_k8sha.results.problems.model import Consequence, Problem
 from pytest_k8sha.results.problems.objects import problem_object
+from pytest_k8sha.results.tracking import narrowing
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.findings import Offender

@@ -64,7 +64,7 @@ def imported(program: str, *arguments: str) -> set[str]:
 )
 def test_a_command_imports_no_check_and_no_large_library(arguments: list[str]) -> None:
     modules = imported(PROGRAM, *arguments)
-    assert not modules & {*LARGE, "yaml", "jinja2", "pytest_k8sha.results.comparison.compare"}
+    assert not modules & {*LARGE, "yaml", "jinja2", "pytest_k8sha.results.tracking.compare"}
     assert ("pytest_k8sha.systems" in modules) == (arguments[0] == "rbac")
 
 

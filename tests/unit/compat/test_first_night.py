@@ -12,9 +12,9 @@ from pytest_k8sha.core.finding import NOT_APPLICABLE
 from pytest_k8sha.nightly.baseline import ClusterBaseline, changes
 from pytest_k8sha.nightly.history.tracker import Tracker
 from pytest_k8sha.results import exceptions, load
-from pytest_k8sha.results.comparison.compare import compare
 from pytest_k8sha.results.findings import identify, offenders
 from pytest_k8sha.results.problems import problems
+from pytest_k8sha.results.tracking.compare import compare
 from tests.unit.history_sample import START, finding, night, result
 from tests.unit.models.network.test_reachability import BANK, LAB, SHOP, connections, judged
 from tests.unit.network_worlds import policy

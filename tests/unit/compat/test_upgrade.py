@@ -18,9 +18,9 @@ from click.testing import CliRunner
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.nightly.baseline import Baseline, changes
 from pytest_k8sha.results import exceptions, load
-from pytest_k8sha.results.comparison.compare import compare
 from pytest_k8sha.results.findings import History, offenders
 from pytest_k8sha.results.model import ReportModel
+from pytest_k8sha.results.tracking.compare import compare
 from tests.unit.compat.upgrade import reword, unpack
 
 TODAY = date(2027, 1, 1)

@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.nightly.baseline import ClusterBaseline, changes
-from pytest_k8sha.results.comparison.compare import compare
 from pytest_k8sha.results.exceptions import Rule, apply, rule_for
 from pytest_k8sha.results.findings import History, offenders
 from pytest_k8sha.results.model import ReportModel
+from pytest_k8sha.results.tracking.compare import compare
 from tests.unit.results.test_findings import WEB, failed, model_of
 from tests.unit.results.test_model import result
 

@@ -12,12 +12,12 @@ from pytest_k8sha.drills import controls
 from pytest_k8sha.nightly.baseline import ClusterBaseline, changes
 from pytest_k8sha.nightly.history.fault_table.table import Collector
 from pytest_k8sha.results import as_json, html, summary
-from pytest_k8sha.results.comparison.compare import compare
 from pytest_k8sha.results.findings import offenders
 from pytest_k8sha.results.fixes.fix_plan import Target
 from pytest_k8sha.results.formats import exports
 from pytest_k8sha.results.merge import merge
 from pytest_k8sha.results.terminal import Overview
+from pytest_k8sha.results.tracking.compare import compare
 from tests.unit.cli.test_problem_commands import failure, finding
 from tests.unit.results.test_model import record_of, result
 

@@ -14,12 +14,12 @@ from pytest_k8sha import results as reports
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.hash_chain import Line, Record, RecordFile, read
-from pytest_k8sha.results.comparison.compare import compare
 from pytest_k8sha.results.html import render
 from pytest_k8sha.results.labels import headline
 from pytest_k8sha.results.merge import merge
 from pytest_k8sha.results.model import ReportModel, Totals, together
 from pytest_k8sha.results.summary import lines
+from pytest_k8sha.results.tracking.compare import compare
 
 
 def result(

@@ -12,7 +12,6 @@ from pytest_k8sha import results as reports
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.models.tenants.discovery import team_labels
 from pytest_k8sha.results import threshold
-from pytest_k8sha.results.comparison.compare import compare
 from pytest_k8sha.results.exceptions import Rule, apply
 from pytest_k8sha.results.findings import offenders
 from pytest_k8sha.results.formats import exports
@@ -20,6 +19,7 @@ from pytest_k8sha.results.html import render
 from pytest_k8sha.results.merge import merge
 from pytest_k8sha.results.model import ReportModel
 from pytest_k8sha.results.ownership.teams import select
+from pytest_k8sha.results.tracking.compare import compare
 from tests.unit.results.test_model import record_of, result
 
 TEAMS = {"pay": "payments", "lake": "analysts", "stray": "unassigned", "kube-system": "platform"}

@@ -13,10 +13,10 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.nightly.history.fault_table import commands, drills, trials
 from pytest_k8sha.nightly.history.fault_table.evidence import FAULTS, Evidence, Ref, identity
 from pytest_k8sha.results import copies
-from pytest_k8sha.results.comparison.coverage import Workloads
 from pytest_k8sha.results.fields import moment
 from pytest_k8sha.results.labels import plural
 from pytest_k8sha.results.ownership.owners import Owners
+from pytest_k8sha.results.tracking.coverage import Workloads
 
 if TYPE_CHECKING:
     from datetime import datetime

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.nightly.history.fault_table.evidence import Evidence, Ref, limits
 from pytest_k8sha.results import legacy_findings
-from pytest_k8sha.results.comparison.coverage import WORKLOAD_KINDS, all_kept
 from pytest_k8sha.results.fields import moment
+from pytest_k8sha.results.tracking.coverage import WORKLOAD_KINDS, all_kept
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.model import Finding, Result

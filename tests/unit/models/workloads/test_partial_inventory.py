@@ -14,7 +14,7 @@ from pytest_k8sha.core.errors import ApiError, K8shaError
 from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.models.workloads import inventory, partial_inventory
-from pytest_k8sha.results.comparison.compare import compare
+from pytest_k8sha.results.tracking.compare import compare
 from tests.unit.core.safety.test_canaries import stand_in
 from tests.unit.results.test_findings import failed, model_of
 from tests.unit.workload_sample import budget, nodes, pods, service, thing, workload

@@ -13,11 +13,11 @@ from pydantic import BaseModel, ValidationError
 
 from pytest_k8sha.core import files, limits
 from pytest_k8sha.core.errors import UsageError, write_errors
-from pytest_k8sha.results.comparison import hidden_findings
-from pytest_k8sha.results.comparison.compare import by_key, continued, coverage_of
-from pytest_k8sha.results.comparison.hidden_findings import OpenFinding
 from pytest_k8sha.results.findings import foreign_clusters
 from pytest_k8sha.results.problems import object_problems
+from pytest_k8sha.results.tracking import hidden_findings
+from pytest_k8sha.results.tracking.compare import by_key, continued, coverage_of
+from pytest_k8sha.results.tracking.hidden_findings import OpenFinding
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.model import ReportModel

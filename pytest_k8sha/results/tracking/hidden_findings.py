@@ -12,16 +12,16 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.reason_code import ReasonCode
 from pytest_k8sha.results import threshold
-from pytest_k8sha.results.comparison.compare import by_key, coverage_of
 from pytest_k8sha.results.findings import INCONCLUSIVE, Offender, foreign_clusters, identify
 from pytest_k8sha.results.labels import listed, plural
 from pytest_k8sha.results.model import severity_rank
 from pytest_k8sha.results.problems import symptoms
+from pytest_k8sha.results.tracking.compare import by_key, coverage_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.results.comparison.coverage import Coverage
     from pytest_k8sha.results.exceptions import Exceptions, Rule
     from pytest_k8sha.results.model import ReportModel, Result
+    from pytest_k8sha.results.tracking.coverage import Coverage
 
 _ATTEMPTED = {None, ReasonCode.FINDINGS, ReasonCode.REQUIREMENT_UNKNOWN, ReasonCode.OTHER}
 """With any other code, the options of the run kept the check from running."""

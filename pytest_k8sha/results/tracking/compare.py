@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.results.comparison.coverage import Coverage
 from pytest_k8sha.results.findings import Offender, foreign_clusters, index, match, offenders
 from pytest_k8sha.results.model import ReportModel, Result, severity_rank, together
 from pytest_k8sha.results.ownership.teams import comparable
 from pytest_k8sha.results.problems import object_problems, symptoms
 from pytest_k8sha.results.sections.timeline import Timeline, called, measured
+from pytest_k8sha.results.tracking.coverage import Coverage
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.fields import Pair

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.finding import NOT_APPLICABLE
 from pytest_k8sha.core.model import PLATFORM, ObjectRef, Verdict
 from pytest_k8sha.results import connections, copies, legacy_findings
-from pytest_k8sha.results.comparison.unread import Unread
 from pytest_k8sha.results.findings import Offender, stable
 from pytest_k8sha.results.not_checked.open_results import is_open
+from pytest_k8sha.results.tracking.unread import Unread
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.model import Finding, Result
