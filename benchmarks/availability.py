@@ -16,7 +16,7 @@ import tempfile
 from pathlib import Path
 
 from benchmarks.run import COMMAND, Took, judge, one
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.clusters.providers.registry import Registry

@@ -14,9 +14,9 @@ import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from pytest_k8sha.api.fleet import Fleet
 from pytest_k8sha.checks.tenancy.network_isolation.cases import PolicyTestBed
 from pytest_k8sha.checks.tenancy.network_isolation.convergence import stopwatch
-from pytest_k8sha.clusters.fleet import Fleet
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.provisioner import ClusterProvisioner
 from pytest_k8sha.clusters.run import RunFolder

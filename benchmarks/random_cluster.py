@@ -22,7 +22,7 @@ from tests.integration.whatif.helpers.source_objects import ZONE, manifest
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 ZONES = ("eu-1a", "eu-1b", "eu-1c")

@@ -33,7 +33,7 @@ from pytest_k8sha.core.runtime import processes
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
 
 DEMO = [
     "--suite=availability,failover,tenancy",

@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Any
 __version__ = "0.1.0"
 
 if TYPE_CHECKING:
+    from pytest_k8sha.api.cluster import Cluster as Cluster
+    from pytest_k8sha.api.fleet import Fleet as Fleet
     from pytest_k8sha.charts.client import Helm as Helm
-    from pytest_k8sha.clusters.cluster import Cluster as Cluster
-    from pytest_k8sha.clusters.fleet import Fleet as Fleet
     from pytest_k8sha.clusters.kube.streaming.execute import ExecResult as ExecResult
     from pytest_k8sha.clusters.methods.backup_verbs import NamespaceBackup as NamespaceBackup
     from pytest_k8sha.clusters.methods.resilience_verbs import TrafficStats as TrafficStats
@@ -74,8 +74,8 @@ if TYPE_CHECKING:
 
 _EXPORTS = {
     "NamespaceBackup": "clusters.methods.backup_verbs:NamespaceBackup",
-    "Cluster": "clusters.cluster:Cluster",
-    "Fleet": "clusters.fleet:Fleet",
+    "Cluster": "api.cluster:Cluster",
+    "Fleet": "api.fleet:Fleet",
     "Writes": "clusters.methods.write_verbs:Writes",
     "Response": "clusters.verbs.http_messages:Response",
     "RequestFailed": "clusters.verbs.http_messages:RequestFailed",

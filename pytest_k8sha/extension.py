@@ -16,6 +16,7 @@ from pytest_k8sha.core.registry import System as System
 
 # `X as X` exports a name to type checkers. At run time, `_EXPORTS` does.
 if TYPE_CHECKING:
+    from pytest_k8sha.api.cluster import Cluster as Cluster
     from pytest_k8sha.checks.availability.networking.ingress_certificates import (
         CertificateIssuer,
         TlsHost,
@@ -37,7 +38,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.cli.subcommands import Subcommand
     from pytest_k8sha.clusters.cleanup.undo import UndoHandler as UndoHandler
     from pytest_k8sha.clusters.cleanup.undo import begin, end
-    from pytest_k8sha.clusters.cluster import Cluster as Cluster
     from pytest_k8sha.clusters.kube.changes import DeploymentTool as DeploymentTool
     from pytest_k8sha.clusters.kube.changes import PackageFormat as PackageFormat
     from pytest_k8sha.clusters.kube.discovery import Kind as Kind
@@ -171,7 +171,7 @@ if TYPE_CHECKING:
     end_fault = end
 
 _EXPORTS = {
-    "Cluster": "clusters.cluster:Cluster",
+    "Cluster": "api.cluster:Cluster",
     "DeploymentTool": "clusters.kube.changes:DeploymentTool",
     "PackageFormat": "clusters.kube.changes:PackageFormat",
     "Kind": "clusters.kube.discovery:Kind",

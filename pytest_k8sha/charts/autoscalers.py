@@ -11,8 +11,8 @@ from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.charts.history import History
-    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.systems.helm.releases.objects import State

@@ -21,8 +21,8 @@ from pytest_k8sha.clusters.cleanup.undo_names import (
 from pytest_k8sha.core.errors import EnvironmentFailure, RequestError, UsageError
 
 if TYPE_CHECKING:
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.cleanup.undo import Way, Ways
-    from pytest_k8sha.clusters.cluster import Cluster
 
 # Each handler imports what it needs when it is called: few journals have one.
 

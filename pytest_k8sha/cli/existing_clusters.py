@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.clusters.spec import ClusterSpec
     from pytest_k8sha.core.settings import Settings
@@ -19,7 +19,7 @@ def opened(
 
     Raises `K8shaError` if its provider cannot find it.
     """
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.providers.base import Request
     from pytest_k8sha.clusters.provisioner import ClusterProvisioner
     from pytest_k8sha.core.model import Impact, Run

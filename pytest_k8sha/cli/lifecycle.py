@@ -224,7 +224,7 @@ def _processes(folder: str) -> tuple[int, int]:
 
 def _version(keeper: ClusterProvisioner, state: ClusterState) -> str:
     """Returns the Kubernetes version of a cluster. Empty if its API server does not respond."""
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core import temporary
     from pytest_k8sha.core.model import Impact, Run
 

@@ -15,7 +15,7 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.settings import Settings
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.model import Impact
     from pytest_k8sha.experiments.backups.manifests.backup import Backup
 
@@ -168,7 +168,7 @@ def _add_namespaces(backup: Backup, cluster: Cluster) -> list[str]:
 @contextmanager
 def _opened(name: str, ceiling: Impact) -> Iterator[Cluster]:
     """Opens a kept cluster, or a context read-only. Raises `UsageError` for any other name."""
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.providers.base import ClusterState
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.clusters.provisioner import ClusterProvisioner

@@ -1,4 +1,4 @@
-"""The API through which tests and checks use one cluster."""
+"""One cluster, as the code below `pytest_k8sha.api` uses it."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ NAMESPACE_DEADLINE = 120.0
 namespace whose pods take their full 30 s is gone after 32 s at the earliest."""
 
 
-class Cluster(
+class ConnectedCluster(
     ChaosVerbs,
     FaultBlocks,
     BackupVerbs,
@@ -77,16 +77,8 @@ class Cluster(
     SetupVerbs,
     ServiceVerbs,
 ):
-    """One cluster of the fleet, used as its administrator. Tests get it from the fixture `cluster`::
-
-        def test_shop_starts(cluster):
-            cluster.apply("shop.yaml")
-            deployment = cluster.wait("deployment/shop")
-            assert deployment["status"]["availableReplicas"] >= 1
-
-    A method that takes a ``reference`` accepts TYPE/NAME, such as ``deployment/shop``, or an object that `apply`
-    returned. ``namespace`` defaults to the test's own namespace. `user` and `service_account` give other
-    identities.
+    """One cluster with its client, its guard and the operations of kubectl. The engines work with it, and
+    `pytest_k8sha.Cluster` adds the methods that call the engines.
 
     Everything is read on first use. With ``ephemeral`` the cluster and its objects are deleted after the run, so the
     journal holds only changes outside it.

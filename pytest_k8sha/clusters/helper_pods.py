@@ -23,7 +23,7 @@ from pytest_k8sha.core.kubernetes.pod_status import (
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.core.kubernetes.objects import Object
 
@@ -39,7 +39,7 @@ def create(client: Client, manifest: Object) -> Object:
     return client.resource("v1", "Pod").create(manifest)
 
 
-def delete(cluster: Cluster, pods: Iterable[Object]) -> None:
+def delete(cluster: ConnectedCluster, pods: Iterable[Object]) -> None:
     """Deletes the pods immediately, ignoring those that no longer exist."""
     for pod in pods:
         cluster.resource("v1", "Pod").delete(*_location(pod), grace=0, missing_ok=True)
@@ -47,7 +47,7 @@ def delete(cluster: Cluster, pods: Iterable[Object]) -> None:
 
 @contextmanager
 def created(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     manifests: Iterable[Object],
     namespace: str = "",
     *,
@@ -70,12 +70,12 @@ def reference(name: str, namespace: str) -> Object:
     return {"metadata": {"name": name, "namespace": namespace}}
 
 
-def refresh(cluster: Cluster, pod: Object) -> Object:
+def refresh(cluster: ConnectedCluster, pod: Object) -> Object:
     """Returns the current state of a pod. Raises `ApiError` if it no longer exists."""
     return cluster.resource("v1", "Pod").get(*_location(pod))
 
 
-def surviving(cluster: Cluster, pod: Object) -> Object | None:
+def surviving(cluster: ConnectedCluster, pod: Object) -> Object | None:
     """Returns the current state of a pod; None if it was deleted or replaced, or is being deleted."""
     current = cluster.resource("v1", "Pod").find(*_location(pod))
     if (
@@ -92,7 +92,7 @@ def _location(pod: Object) -> tuple[str, str]:
 
 
 def wait_for(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     pods: Sequence[Object],
     *,
     what: str,
@@ -131,7 +131,7 @@ def wait_for(
 
 
 def wait_for_selected(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     namespaces: Collection[str],
     selector: str,
     *,

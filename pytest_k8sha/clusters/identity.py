@@ -10,7 +10,7 @@ from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.core.model import ObjectRef
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 
 class DuplicateCluster(UsageError):
@@ -34,7 +34,7 @@ def duplicates(uids: Mapping[str, str]) -> dict[str, str]:
     }
 
 
-def distinct(clusters: Mapping[str, Cluster]) -> None:
+def distinct(clusters: Mapping[str, ConnectedCluster]) -> None:
     """Verifies that every name points to a different cluster.
 
     Raises `DuplicateCluster`, and `Inconclusive` if a cluster's uid cannot be read.

@@ -7,12 +7,12 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 
 @dataclass
 class MeasuredTest:
-    clusters: Callable[[], Sequence[Cluster]] = list
+    clusters: Callable[[], Sequence[ConnectedCluster]] = list
     """Returns the clusters that the test uses."""
     needs_fault: bool = True
     """False for a check, which may measure a baseline, and for a search, whose faults surround the test."""

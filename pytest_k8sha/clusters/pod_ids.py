@@ -12,12 +12,12 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.kubernetes.containers import all_containers
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 _IDS = ("runAsUser", "runAsGroup", "fsGroup")
 
 
-def admissible(pod_spec: dict[str, Any], *clusters: Cluster) -> dict[str, Any]:
+def admissible(pod_spec: dict[str, Any], *clusters: ConnectedCluster) -> dict[str, Any]:
     """Returns the pod spec, or a copy without fixed ids if one of the clusters assigns them."""
     if not any(map(_assigns_ids, clusters)):
         return pod_spec
@@ -29,7 +29,7 @@ def admissible(pod_spec: dict[str, Any], *clusters: Cluster) -> dict[str, Any]:
     return pod_spec
 
 
-def _assigns_ids(cluster: Cluster) -> bool:
+def _assigns_ids(cluster: ConnectedCluster) -> bool:
     return any(
         kind.qualified == "securitycontextconstraints.security.openshift.io"
         for kind in cluster.kinds

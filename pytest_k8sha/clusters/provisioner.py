@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 from filelock import FileLock, Timeout
 
-from pytest_k8sha.clusters.fleet import FleetEntry
+from pytest_k8sha.clusters.fleet_entry import FleetEntry
 from pytest_k8sha.clusters.providers.base import STATE_FILE, ClusterState, Progress, Request
 from pytest_k8sha.clusters.runs import kept_folders, remove_kept_folder
 from pytest_k8sha.core import commands, files

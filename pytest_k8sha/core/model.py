@@ -27,7 +27,7 @@ UNASSIGNED = "unassigned"
 
 METADATA_SERVICE = "169.254.169.254"
 """The instance metadata address of the major clouds, which also serves credentials. Checks that connect to it use
-`pytest_k8sha.clusters.cluster.Cluster.metadata_service`; dry-run objects, which are never used, name this address."""
+`pytest_k8sha.Cluster.metadata_service`; dry-run objects, which are never used, name this address."""
 
 ALL_NAMESPACES = "a rule admits all namespaces"
 """An entry of `Finding.targets`. Such a rule shows in the cause code only if no other rule admits the same source."""

@@ -29,7 +29,7 @@ from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
 from pytest_k8sha.experiments.writes.data_loss.stores import ConfigMapStore, HttpStore
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.drills import spec
     from pytest_k8sha.drills.environment import Environment
     from pytest_k8sha.experiments.probes.interval import Interval

@@ -9,11 +9,11 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.api.fleet import Fleet
 from pytest_k8sha.checks.undo_handlers import WAYS
 from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.clusters.cleanup.recover import sweep
 from pytest_k8sha.clusters.cleanup.undo_names import HOME, PATCH
-from pytest_k8sha.clusters.fleet import Fleet
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.provisioner import ClusterProvisioner
@@ -26,7 +26,7 @@ from pytest_k8sha.drills.continuity.cluster_facts import NODE_CAPABILITIES
 from pytest_k8sha.experiments.faults.lock import ClusterLock
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.providers.base import Progress
     from pytest_k8sha.clusters.run import RunFolder
     from pytest_k8sha.drills.drill import Drill

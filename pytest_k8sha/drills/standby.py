@@ -14,7 +14,7 @@ from pytest_k8sha.drills.context import Context, StepOutcome
 from pytest_k8sha.drills.spec import Standby
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.failover.plan import FailoverMember
 

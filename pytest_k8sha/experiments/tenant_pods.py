@@ -31,7 +31,7 @@ from pytest_k8sha.models.network.endpoints import Namespace, Pod
 from pytest_k8sha.models.tenants import pod_variants
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.models.tenants.tenant import Tenant
 
@@ -84,7 +84,7 @@ def pod(
 
 
 def await_ready(
-    cluster: Cluster, pods: Sequence[Manifest], timeout: float = START_DEADLINE
+    cluster: ConnectedCluster, pods: Sequence[Manifest], timeout: float = START_DEADLINE
 ) -> list[Manifest]:
     """Returns the pods once all are ready. Raises `NotEvaluated`, naming the image, if one cannot start."""
 
@@ -112,21 +112,21 @@ remove = helper_pods.delete
 
 
 @contextmanager
-def running(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[list[Manifest]]:
+def running(cluster: ConnectedCluster, manifests: Sequence[Manifest]) -> Iterator[list[Manifest]]:
     """Creates the pods as the administrator, yields them when all are ready, and deletes them."""
     with helper_pods.created(cluster, manifests) as pods:
         yield await_ready(cluster, pods)
 
 
 @contextmanager
-def serving(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[list[Manifest]]:
+def serving(cluster: ConnectedCluster, manifests: Sequence[Manifest]) -> Iterator[list[Manifest]]:
     """Like `running`, for pods that run `SERVE`: waits until every server responds, or raises `Inconclusive`."""
     with running(cluster, manifests) as pods:
         parallel_map(lambda pod: _await_answer(cluster, pod), pods, workers=len(pods) or 1)
         yield pods
 
 
-def _await_answer(cluster: Cluster, pod: Manifest) -> None:
+def _await_answer(cluster: ConnectedCluster, pod: Manifest) -> None:
     def problem() -> str:
         (lane,) = agent(cluster, pod).batch(["/hostname"], REQUEST_TIMEOUT)
         if lane.status == 200:
@@ -145,7 +145,7 @@ def _await_answer(cluster: Cluster, pod: Manifest) -> None:
         raise Inconclusive(f"the server in pod {name_of(pod)} does not respond: {error}") from error
 
 
-def agent(cluster: Cluster, pod: Manifest) -> Agent:
+def agent(cluster: ConnectedCluster, pod: Manifest) -> Agent:
     """The agent in a pod that runs `SERVE`."""
     return Agent(cluster.client, Pod.of(pod, Namespace(pod["metadata"]["namespace"])), PORT)
 
@@ -213,7 +213,7 @@ def read(client: Client, pod: Manifest, path: str) -> str | None:
     raise Inconclusive(f"{path} in {name_of(pod)} could not be read (exit code {result.code})")
 
 
-def events(cluster: Cluster, pod: Manifest) -> list[Manifest]:
+def events(cluster: ConnectedCluster, pod: Manifest) -> list[Manifest]:
     """Returns the events of this pod instance."""
     meta = pod["metadata"]
     return cluster.resource("v1", "Event").list(

@@ -14,8 +14,8 @@ import pytest
 
 if TYPE_CHECKING:
     from pytest_k8sha import Helm
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.fleet import Fleet
+    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.api.fleet import Fleet
     from pytest_k8sha.core.model import Run
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.backups.plan import RestorePlan

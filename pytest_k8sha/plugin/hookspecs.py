@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 if TYPE_CHECKING:
+    from pytest_k8sha.api.fleet import Fleet
     from pytest_k8sha.checks.availability.networking.ingress_controllers import Finder
     from pytest_k8sha.checks.availability.stateful.storage import StorageHealthRule
-    from pytest_k8sha.clusters.fleet import Fleet
     from pytest_k8sha.clusters.providers.base import Provider
     from pytest_k8sha.experiments.databases.operators import DatabaseOperator
     from pytest_k8sha.experiments.faults.engines.registry import Engines

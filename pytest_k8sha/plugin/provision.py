@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING, Any
 
 from filelock import FileLock
 
+from pytest_k8sha.api.fleet import Fleet
 from pytest_k8sha.checks.undo_handlers import WAYS
 from pytest_k8sha.clusters.cleanup.recover import settle, sweep
-from pytest_k8sha.clusters.fleet import Fleet
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.base import STATE_FILE, ClusterState
 from pytest_k8sha.clusters.provisioner import LOCK_DEADLINE, ClusterProvisioner
@@ -37,7 +37,7 @@ from pytest_k8sha.plugin.recording import teams
 from pytest_k8sha.plugin.session import PROBE_IMAGE, Session
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.run import RunFolder
     from pytest_k8sha.models.tenants.tenancy_models.registry import Models
     from pytest_k8sha.models.tenants.tenant import Tenant

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.capabilities import Capabilities
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.run import RunFolder
 
 

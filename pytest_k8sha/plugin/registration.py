@@ -27,7 +27,7 @@ from pytest_k8sha.plugin.verdicts import Verdicts
 from pytest_k8sha.whatif.plugin.dry_run_checks import DryRunChecks
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.plugin.recording.results import Results
     from pytest_k8sha.plugin.session import Session
 

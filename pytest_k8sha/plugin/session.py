@@ -21,8 +21,8 @@ from pytest_k8sha.plugin.collection.bundled_suites import example_fleet_file, ru
 from pytest_k8sha.plugin.options import Options, names_clusters
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.fleet import Fleet
+    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.api.fleet import Fleet
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.core.safety.redact import Redactor
     from pytest_k8sha.core.safety.secret_values import OutputMask

@@ -54,7 +54,7 @@ from pytest_k8sha.plugin.unusable_clusters import ATTRIBUTE, Unusable, require_u
 from pytest_k8sha.whatif.plugin import dry_run_checks
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.kube.transport.retries import Retries
     from pytest_k8sha.plugin.session import Session
 

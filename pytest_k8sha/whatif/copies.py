@@ -9,7 +9,7 @@ from pytest_k8sha.core.errors import K8shaError, NotEvaluated
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.whatif.rehearsals import Rehearsals
     from pytest_k8sha.whatif.sweep import Sweep
 

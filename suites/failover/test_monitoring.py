@@ -10,7 +10,7 @@ from pytest_k8sha.checks.failover import monitoring as checks
 from pytest_k8sha.core.catalogue.declaration import include
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.fleet import Fleet
+    from pytest_k8sha.api.fleet import Fleet
     from pytest_k8sha.plugin.options import Options
 
 

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters.providers.kind.engine import Engine
 from tests.boundary.pods import watched
 from tests.kind import kind_clusters, plugin_rig, stateful_rig

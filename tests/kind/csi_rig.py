@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.kind.engine import CONTROL_PLANE, Engine
 from pytest_k8sha.core.runtime import processes

@@ -12,10 +12,10 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+from pytest_k8sha.api.cluster import Cluster
+from pytest_k8sha.api.fleet import Fleet
 from pytest_k8sha.checks.undo_handlers import WAYS
 from pytest_k8sha.clusters.cleanup.recover import Recovered, recover
-from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.fleet import Fleet
 from pytest_k8sha.clusters.providers.kind import command
 from pytest_k8sha.clusters.providers.kind.engine import CLUSTER_LABEL, Engine
 from pytest_k8sha.clusters.providers.kind.options import PROBE_IMAGE

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.drills.continuity import drill_record
 from tests.integration.helpers.commands import Home

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks import mutants
 from pytest_k8sha.checks.availability.networking import cluster_dns
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.wait import eventually
 
 SPREAD = {

@@ -14,6 +14,7 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.availability.control_plane import admission
 from pytest_k8sha.checks.availability.disruptions import (
     baseline,
@@ -32,7 +33,6 @@ from pytest_k8sha.checks.availability.networking import (
 )
 from pytest_k8sha.checks.availability.stateful import data_persistence, volume_provisioning
 from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.certs import Authority
 from pytest_k8sha.core.finding import Finding

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters import helper_pods
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.meshes.callers import Caller, summary
 from pytest_k8sha.experiments.meshes.mesh import MeshService, ServiceMesh

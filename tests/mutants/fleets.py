@@ -11,7 +11,7 @@ from typing import Any
 
 import yaml
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.models.fleet.cluster_status import LEADERS

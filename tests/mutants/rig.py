@@ -14,8 +14,8 @@ from typing import Any
 
 import yaml
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.mutants import Mutant, union
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.clusters.providers.registry import Registry

@@ -17,8 +17,8 @@ from typing import Any
 
 import yaml
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.manifests import Manifest
 from pytest_k8sha.clusters.providers.local.certs import Authority

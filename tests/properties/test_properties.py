@@ -8,7 +8,7 @@ from contextlib import closing
 
 import pytest
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core.model import Run, Verdict
 from pytest_k8sha.core.wait import eventually

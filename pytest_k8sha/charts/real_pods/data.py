@@ -15,7 +15,7 @@ from pytest_k8sha.experiments.writes.data_loss.writes import WriteOutcome
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
 
 Store = claims.ClaimStore | databases.DatabaseStore
 

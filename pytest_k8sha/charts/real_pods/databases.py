@@ -18,7 +18,7 @@ from pytest_k8sha.systems.helm.releases.objects import CLAIM
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.experiments.databases.database import Database
     from pytest_k8sha.experiments.writes.data_loss.writes import Record
 

@@ -27,7 +27,7 @@ from pytest_k8sha.models.workloads.inventory import YOUNG, recovered, without
 from pytest_k8sha.models.workloads.model import age, require
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.workloads.model import Inventory, Workload

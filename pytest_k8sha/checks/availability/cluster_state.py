@@ -25,7 +25,7 @@ from pytest_k8sha.models.nodes.new_nodes import NewNodes
 from pytest_k8sha.models.workloads import inventory
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
     from pytest_k8sha.core.kubernetes.objects import Object

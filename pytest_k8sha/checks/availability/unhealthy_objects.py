@@ -18,7 +18,7 @@ from pytest_k8sha.core.text import listed
 from pytest_k8sha.models.diagnosis import findings, unknown_status
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge

@@ -23,7 +23,7 @@ from pytest_k8sha.models.workloads.objects import subject
 from pytest_k8sha.models.workloads.results import require
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.federation.plan import Plan

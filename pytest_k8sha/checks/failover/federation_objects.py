@@ -16,7 +16,7 @@ from pytest_k8sha.models.workloads.resource_checks import Problem
 from pytest_k8sha.models.workloads.results import require
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge

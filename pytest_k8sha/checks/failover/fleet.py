@@ -27,7 +27,7 @@ from pytest_k8sha.models.fleet.overview import IMBALANCE, SLOW, SOON, Overview
 _OWN_ACCOUNTS = ("system:serviceaccount:k8sha:", "system:serviceaccount:k8sha-")
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.fleet import Fleet
+    from pytest_k8sha.api.fleet import Fleet
     from pytest_k8sha.core.verdicts.judge import Judge
 
 FLEET_CONTROLS = [

@@ -29,8 +29,8 @@ from pytest_k8sha.experiments.probes import thresholds
 from pytest_k8sha.experiments.probes.interval import Interval
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.fleet import Fleet
+    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.api.fleet import Fleet
     from pytest_k8sha.core.verdicts.judge import Judge
 
 LOCAL = "local"

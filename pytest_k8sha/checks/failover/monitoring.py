@@ -17,7 +17,7 @@ from pytest_k8sha.experiments.monitoring import cluster_loss
 from pytest_k8sha.experiments.probes.thresholds import within
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.monitoring.cluster_loss import LossRecord
     from pytest_k8sha.experiments.monitoring.plan import MonitoringPlan, Objectives

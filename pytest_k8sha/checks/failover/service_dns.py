@@ -17,7 +17,7 @@ from pytest_k8sha.experiments.probes.sample import RequestOutcome
 from pytest_k8sha.experiments.probes.target import Target
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.federation.plan import Plan, ServicePlan
     from pytest_k8sha.experiments.probes.clients.protocols import Result

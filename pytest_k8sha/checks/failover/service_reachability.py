@@ -30,8 +30,8 @@ from pytest_k8sha.experiments.probes.sample import RequestOutcome
 from pytest_k8sha.experiments.probes.target import Target
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.fleet import Fleet
+    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.api.fleet import Fleet
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.connections.probing.agnhost import Agent, Lane

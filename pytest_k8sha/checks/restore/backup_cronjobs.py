@@ -25,7 +25,7 @@ from pytest_k8sha.experiments.probes.cluster_health.control_plane import server_
 from pytest_k8sha.models.workloads.inventory import is_judged
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.backups.plan import Plan

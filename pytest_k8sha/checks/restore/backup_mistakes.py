@@ -11,7 +11,7 @@ from pytest_k8sha.lint.engine.finding import severity_of
 from pytest_k8sha.lint.live.objects import LiveObjects, as_finding, cause_code
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
 
 _CAUSES = [

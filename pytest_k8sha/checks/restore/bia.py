@@ -28,7 +28,7 @@ from pytest_k8sha.experiments.probes.thresholds import verdict, within
 from pytest_k8sha.models.impact_analysis import bia as impact
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.backups.plan import Plan
     from pytest_k8sha.models.impact_analysis.bia import Bia

@@ -12,7 +12,7 @@ from pytest_k8sha.models.impact_analysis import bia
 from pytest_k8sha.models.workloads import inventory as inventories
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.experiments.backups.plan import RestorePlan
     from pytest_k8sha.models.backups.claims import Claim
     from pytest_k8sha.models.workloads.model import Inventory

@@ -32,7 +32,7 @@ from pytest_k8sha.experiments.probes.interval import Interval
 from pytest_k8sha.experiments.probes.thresholds import check_age, in_time
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.backups.manifests.backup import Backup, Key
     from pytest_k8sha.experiments.backups.plan import ManifestsPlan, Objectives, Plan

@@ -18,7 +18,7 @@ from pytest_k8sha.experiments.backups import helper_pod, real_restores
 from pytest_k8sha.experiments.backups.volumes import file_digests
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.backups.plan import Plan, VolumePlan

@@ -12,7 +12,7 @@ from pytest_k8sha.lint.tenants import peers
 from pytest_k8sha.models.workloads.namespaces import is_managed
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.verdicts.judge import Judge
 

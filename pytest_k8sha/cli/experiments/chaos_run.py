@@ -14,7 +14,7 @@ from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError, UsageError
 from pytest_k8sha.core.settings import Settings
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.runtime.signals import Interruption
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.core.verdicts.judge import Judge
@@ -180,9 +180,9 @@ def _cluster(
     cluster: tuple[str, ...], fleet: Path | None, interruption: Interruption
 ) -> Iterator[tuple[Cluster, Journal]]:
     """Opens the single given cluster in a run of its own, and deletes the run's objects afterwards."""
+    from pytest_k8sha.api.fleet import Fleet
     from pytest_k8sha.checks.undo_handlers import WAYS
     from pytest_k8sha.clusters.cleanup.recover import sweep
-    from pytest_k8sha.clusters.fleet import Fleet
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.clusters.provisioner import ClusterProvisioner
     from pytest_k8sha.clusters.run import RunFolder

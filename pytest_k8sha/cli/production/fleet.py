@@ -15,7 +15,7 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.settings import Settings
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.providers.base import ClusterState
     from pytest_k8sha.core.model import Impact
     from pytest_k8sha.models.fleet.overview import Overview
@@ -186,7 +186,7 @@ def opened(
     states: Mapping[str, ClusterState], *, ceiling: Impact | None = None
 ) -> Iterator[dict[str, Cluster]]:
     """Opens the clusters read-only, unless ``ceiling`` allows more."""
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.core import temporary
     from pytest_k8sha.core.model import Impact, Run

@@ -16,7 +16,7 @@ from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.text import csv_cell
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.clusters.spec import FleetSpec
     from pytest_k8sha.models.tenants.resource_usage.usage import Thresholds

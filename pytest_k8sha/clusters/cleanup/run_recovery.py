@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.cleanup.sweep import Sweep
 from pytest_k8sha.clusters.cleanup.undo import OutOfClusterUndo, Undo
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.cluster import ConnectedCluster
 from pytest_k8sha.clusters.providers.base import STATE_FILE, ClusterState, Progress
 from pytest_k8sha.clusters.run import UNFINISHED
 from pytest_k8sha.clusters.runs import is_running
@@ -333,13 +333,15 @@ class RunRecovery:
         except K8shaError as error:
             self._result.remains.append(f"objects on cluster {state.name}: {error}")
 
-    def _connect(self, state: ClusterState, entries: list[journal.Entry]) -> Cluster:
+    def _connect(self, state: ClusterState, entries: list[journal.Entry]) -> ConnectedCluster:
         """Returns the cluster if it matches the entries. Raises `ClusterRecreated` and other `K8shaError`."""
         private = self.folder / "private"
         private.mkdir(mode=0o700, exist_ok=True)
         label = next((replay.label for replay in self._replays if replay.label), "")
         run = Run(id=self._result.run, owner=label, expires=int(clock.epoch()) + 600)
-        cluster = Cluster(state, self.registry.get(state.provider), run=run, private=private)
+        cluster = ConnectedCluster(
+            state, self.registry.get(state.provider), run=run, private=private
+        )
 
         # The uid of kube-system identifies a cluster; its name may belong to another one by now.
         recorded_uids = {str(entry.data["uid"]) for entry in entries if entry.data.get("uid")}

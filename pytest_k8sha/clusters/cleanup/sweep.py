@@ -16,7 +16,7 @@ from pytest_k8sha.core.safety.guard import Target, escape
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 GONE_DEADLINE = 120.0
 """Seconds to wait for deleted objects to disappear. Namespaces are slow (see `pytest_k8sha.clusters.cluster`)."""
@@ -57,7 +57,7 @@ class Sweep:
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: ConnectedCluster,
         removed: list[str],
         remains: list[str],
         *,

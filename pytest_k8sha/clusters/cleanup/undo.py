@@ -16,10 +16,10 @@ from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.client import Client
 
-    Way = Callable[[Cluster, Mapping[str, Any]], str | None]
+    Way = Callable[[ConnectedCluster, Mapping[str, Any]], str | None]
     """Undoes one fault on its cluster, from the details that `begin` journalled. Idempotent. May return a description
     of what it did. Raises `K8shaError`."""
     Ways = Mapping[str, "Way | OutOfClusterUndo"]
@@ -84,7 +84,7 @@ UNDO_HANDLERS: ExtensionPoint[UndoHandler] = ExtensionPoint("UndoHandler", UndoH
 
 
 def begin(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     on: str,
     undo: Iterable[Undo] = (),
     *,
@@ -108,7 +108,7 @@ def begin(
     )
 
 
-def end(cluster: Cluster, number: int) -> None:
+def end(cluster: ConnectedCluster, number: int) -> None:
     """Journals that the fault was undone."""
     if number and cluster.journal is not None:
         cluster.journal.gone([number])

@@ -24,7 +24,7 @@ from pytest_k8sha.experiments.faults.preflight import quorum
 from pytest_k8sha.models.diagnosis.failure_state.object_reader import OBJECTS, Reader
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.drills.context import Context
 

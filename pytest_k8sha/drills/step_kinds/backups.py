@@ -25,7 +25,7 @@ from pytest_k8sha.experiments.probes.interval import Interval
 from pytest_k8sha.experiments.probes.outage import Fault
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.drills.spec import DrillStep, Restore, Snapshot
 
 

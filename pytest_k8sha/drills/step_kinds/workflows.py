@@ -16,7 +16,7 @@ from pytest_k8sha.drills.context import Context, StepOutcome
 from pytest_k8sha.drills.step_kinds.workflow_engines import WorkflowStatus, select
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.drills.spec import DrillStep, Location, Workflow
 
 OBSERVATION = 10.0

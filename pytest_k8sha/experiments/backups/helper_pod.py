@@ -18,7 +18,7 @@ from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.model import nonce
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -133,7 +133,7 @@ def temporary_object(
 
 
 @contextmanager
-def running(cluster: Cluster, pod_manifest: Object, namespace: str) -> Iterator[HelperPod]:
+def running(cluster: ConnectedCluster, pod_manifest: Object, namespace: str) -> Iterator[HelperPod]:
     """Runs the pod during the block. Raises `ApiError` if it is rejected, and `WaitTimeout` if it does not start."""
     with helper_pods.created(cluster, [pod_manifest], namespace) as pods:
         name = name_of(pods[0])
@@ -145,7 +145,7 @@ def running(cluster: Cluster, pod_manifest: Object, namespace: str) -> Iterator[
 
 @contextmanager
 def reading(
-    cluster: Cluster, namespace: str, claims: Mapping[str, str], image: str = ""
+    cluster: ConnectedCluster, namespace: str, claims: Mapping[str, str], image: str = ""
 ) -> Iterator[HelperPod]:
     """Runs a pod that mounts ``claims`` at their paths, next to the pod that uses the first claim.
 
@@ -157,7 +157,7 @@ def reading(
         yield pod
 
 
-def _pod_using_claim(cluster: Cluster, namespace: str, claim: str, image: str) -> Object:
+def _pod_using_claim(cluster: ConnectedCluster, namespace: str, claim: str, image: str) -> Object:
     """Returns a pod that uses the claim, or a stub with only the image. Prefers a running pod, which is on the volume's
     node: a completed pod may have run elsewhere, and a pending pod has no node."""
 

@@ -19,7 +19,7 @@ from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.settings import Settings
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 IMAGE = "python:3.15-alpine"
@@ -45,7 +45,7 @@ def source_files(package: str) -> dict[str, str]:
 class Agents:
     """One privileged pod on each node that has a caller. Not thread-safe."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: ConnectedCluster) -> None:
         self._cluster = cluster
         self._namespace = ""
         self._image = Settings.from_environment().proxy_image or IMAGE

@@ -13,7 +13,7 @@ from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of
 from pytest_k8sha.core.kubernetes.owners import workload_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 Address = tuple[str, int]
@@ -39,7 +39,7 @@ class Application:
     """The workloads of ``namespaces``, and what they may call. A name is ``[KIND/]NAME[.NAMESPACE]``; it needs its
     namespace unless it is unique among ``namespaces``. ``resolve`` looks up a host name in the cluster's DNS."""
 
-    def __init__(self, cluster: Cluster, resolve: Callable[[str], list[str]]) -> None:
+    def __init__(self, cluster: ConnectedCluster, resolve: Callable[[str], list[str]]) -> None:
         self._cluster = cluster
         self._resolve = resolve
         self.namespaces: list[str] = []

@@ -16,7 +16,7 @@ from pytest_k8sha.experiments.faults import preflight
 from pytest_k8sha.experiments.faults.engine import Candidates, Observation, Plan, Target
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.calls.fault import Call, CallFault
     from pytest_k8sha.experiments.faults.spec import ExperimentSpec
@@ -101,7 +101,7 @@ class CallsEngine:
 
     name = "calls"
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: ConnectedCluster) -> None:
         self._cluster = cluster
         self._undo = ExitStack()
         self._pods: list[Object] = []

@@ -17,7 +17,7 @@ from pytest_k8sha.experiments.calls.application import Application, Component, i
 from pytest_k8sha.experiments.calls.fault import Call, CallFault, Dependency
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
@@ -48,7 +48,7 @@ def agent_settings(fault: CallFault, hang_limit: float) -> dict[str, Any]:
 class Proxy:
     """The agents of one test or experiment. Call `stop` at its end."""
 
-    def __init__(self, cluster: Cluster, *, foreign: bool = False) -> None:
+    def __init__(self, cluster: ConnectedCluster, *, foreign: bool = False) -> None:
         """``foreign`` allows callers in namespaces that the run did not create, on a cluster that it did not create."""
         self._cluster = cluster
         self._foreign = foreign

@@ -17,7 +17,7 @@ from pytest_k8sha.experiments.calls.runs import Faults, NotReady, Run
 from pytest_k8sha.experiments.faults.faults import pod_fault
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.calls.fault import Call, CallFault, Dependency
     from pytest_k8sha.experiments.calls.proxy import Proxy
@@ -41,7 +41,7 @@ class ProxiedTest:
     ``test`` runs the test once, and returns its error. ``namespaces`` returns those that it has used so far.
     """
 
-    cluster: Cluster
+    cluster: ConnectedCluster
     proxy: Proxy
     test: Callable[[], BaseException | None]
     namespaces: Callable[[], list[str]]

@@ -37,7 +37,7 @@ from pytest_k8sha.experiments.databases.pod_database import PodDatabase, group_o
 from pytest_k8sha.models.workloads.inventory import is_judged
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.databases.named import NamedDatabase
 
@@ -100,7 +100,7 @@ def describe() -> list[str]:
 
 
 def discover(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     namespaces: Collection[str],
     entries: Iterable[NamedDatabase] = (),
     excluded: Collection[tuple[str, str]] = (),
@@ -140,7 +140,7 @@ def discover(
     return databases
 
 
-def _list_pods(cluster: Cluster, namespaces: Collection[str]) -> list[Object]:
+def _list_pods(cluster: ConnectedCluster, namespaces: Collection[str]) -> list[Object]:
     resource = cluster.resource("v1", "Pod")
     if not namespaces:
         return resource.list()
@@ -178,7 +178,7 @@ def _login(entry: NamedDatabase | None) -> Login:
 
 
 def _named_databases(
-    cluster: Cluster, engine: Engine, entry: NamedDatabase, pods: list[Object]
+    cluster: ConnectedCluster, engine: Engine, entry: NamedDatabase, pods: list[Object]
 ) -> list[PodDatabase]:
     """An entry that selects no server becomes a database without members, which no check passes."""
     databases = _databases(cluster, engine, _examine(cluster, engine, pods, entry, {}), entry)
@@ -188,7 +188,7 @@ def _named_databases(
 
 
 def _examine(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     engine: Engine,
     pods: Sequence[Object],
     entry: NamedDatabase | None,
@@ -286,7 +286,10 @@ def _status(engine: Engine, server: Server) -> Status | None:
 
 
 def _databases(
-    cluster: Cluster, engine: Engine, servers: list[_ServerPod], entry: NamedDatabase | None
+    cluster: ConnectedCluster,
+    engine: Engine,
+    servers: list[_ServerPod],
+    entry: NamedDatabase | None,
 ) -> list[PodDatabase]:
     """Returns the databases that the servers of one namespace form."""
     voters = [server for server in servers if server.is_voter]

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.writes.data_loss.writes import Record
 
@@ -55,7 +55,7 @@ class Server:
             return server.cluster.execute(pod, command, server.namespace, container=server.container)
     """
 
-    cluster: Cluster
+    cluster: ConnectedCluster
     namespace: str
     pod: str
     container: str

@@ -32,7 +32,7 @@ from pytest_k8sha.experiments.faults.lock import ClusterLock
 from pytest_k8sha.experiments.probes.interval import Interval
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.experiments.databases.engine import Replication
     from pytest_k8sha.experiments.databases.operators import Database
     from pytest_k8sha.experiments.faults.spec import ExperimentSpec
@@ -240,7 +240,7 @@ class Case:
         )
 
 
-def run(cluster: Cluster, cases: Sequence[Case], threshold: TrialThreshold) -> None:
+def run(cluster: ConnectedCluster, cases: Sequence[Case], threshold: TrialThreshold) -> None:
     """Injects the faults concurrently. Each is undone when its database accepts writes again, or at the timeout. Errors
     are stored in the cases, so that the other databases are still evaluated."""
     if not cases:
@@ -255,7 +255,9 @@ def _rejoin_timeout(threshold: TrialThreshold) -> float:
     return max(REJOIN_TIMEOUT, 2 * threshold.within)
 
 
-def _run_case(cluster: Cluster, case: Case, threshold: TrialThreshold, lock: ClusterLock) -> None:
+def _run_case(
+    cluster: ConnectedCluster, case: Case, threshold: TrialThreshold, lock: ClusterLock
+) -> None:
     recover_within = _rejoin_timeout(threshold)
 
     def steady() -> Observation:
@@ -290,7 +292,7 @@ def _run_case(cluster: Cluster, case: Case, threshold: TrialThreshold, lock: Clu
         case.error = error if isinstance(error, (Blocked, NotEvaluated)) else None
 
 
-def _members_ready(cluster: Cluster, case: Case) -> Observation:
+def _members_ready(cluster: ConnectedCluster, case: Case) -> Observation:
     """Returns whether all members are ready again, which only a drain needs to ask.
 
     After a drain, the node is steady long before the evicted members are.

@@ -16,7 +16,7 @@ from pytest_k8sha.experiments.faults.spec import ExperimentSpec, OtherSide
 from pytest_k8sha.models.nodes.node_roles import is_control_plane
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.experiments.databases.operators import Database
     from pytest_k8sha.experiments.faults.engine import ChaosEngine
 
@@ -47,7 +47,7 @@ _pod_fault = partial(pod_fault_spec, prove_within=PROVE_WITHIN)
 
 
 def experiments(
-    cluster: Cluster, database: Database, primary: str, fault: str, recover_within: float
+    cluster: ConnectedCluster, database: Database, primary: str, fault: str, recover_within: float
 ) -> list[tuple[ExperimentSpec, ChaosEngine]]:
     """Returns the experiments that inject the fault, in order. They accept outages and PodDisruptionBudget violations,
     which the trial reports. Raises `NotEvaluated` if the fault is not possible."""

@@ -18,7 +18,7 @@ from pytest_k8sha.experiments.databases.database import read_table as read_table
 from pytest_k8sha.experiments.databases.engine import DATABASE_ENGINES
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.experiments.databases.named import NamedDatabase
 
 
@@ -46,7 +46,9 @@ class DatabaseOperator(Protocol):
     def selector(self) -> str:
         """The label selector of its pods. It is shown when no database is found."""
 
-    def discover(self, cluster: Cluster, namespaces: Collection[str]) -> Sequence[Database]:
+    def discover(
+        self, cluster: ConnectedCluster, namespaces: Collection[str]
+    ) -> Sequence[Database]:
         """Returns the databases in the namespaces, or in all but the system namespaces if none is given."""
 
 
@@ -61,7 +63,7 @@ def registered(extra: Iterable[DatabaseOperator] = ()) -> list[DatabaseOperator]
 
 
 def discover(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     namespaces: Collection[str],
     entries: Iterable[NamedDatabase] = (),
     extra: Iterable[DatabaseOperator] = (),

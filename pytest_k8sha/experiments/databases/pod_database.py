@@ -26,7 +26,7 @@ from pytest_k8sha.experiments.writes.data_loss.stores import TIMEOUT, SqlRefused
 from pytest_k8sha.experiments.writes.data_loss.writes import Record, WriteOutcome
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.databases.engine import (
         Endpoint,
@@ -56,7 +56,7 @@ class PodDatabase:
     """One database, or one shard. ``containers`` maps each group of its pods (see `group_of`) to the container that
     runs the server. If ``only`` is not empty, other pods of those groups are not members."""
 
-    cluster: Cluster
+    cluster: ConnectedCluster
     engine: Engine
     namespace: str
     name: str
@@ -400,7 +400,7 @@ class TableConnection:
         self._session.close()
 
 
-def drop_journalled_tables(cluster: Cluster, step: Mapping[str, Any]) -> None:
+def drop_journalled_tables(cluster: ConnectedCluster, step: Mapping[str, Any]) -> None:
     """Drops the tables of a killed run. ``step`` comes from `PodDatabase.drop_tables_undo`."""
     engine = next((engine for engine in DATABASE_ENGINES if engine.name == step["engine"]), None)
     if engine is None:

@@ -17,7 +17,7 @@ from pytest_k8sha.experiments.databases.operators import engines
 from pytest_k8sha.models.workloads.operators import owner_by_labels
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.databases.database import Database
 
@@ -27,7 +27,7 @@ _MAX_OWNERS = 8
 """Owner references can form a cycle."""
 
 
-def database_of(cluster: Cluster, obj: Object, databases: Sequence[Database]) -> Database:
+def database_of(cluster: ConnectedCluster, obj: Object, databases: Sequence[Database]) -> Database:
     """Returns the one of ``databases`` that has a member among the object's pods. Raises `UsageError`."""
     pods = {name_of(pod) for pod in pods_behind(cluster, obj)}
     matching = [database for database in databases if pods.intersection(database.members())]
@@ -46,7 +46,7 @@ def database_of(cluster: Cluster, obj: Object, databases: Sequence[Database]) ->
     return matching[0]
 
 
-def await_pods(cluster: Cluster, obj: Object) -> None:
+def await_pods(cluster: ConnectedCluster, obj: Object) -> None:
     """Waits until a custom resource is ready, and its operator has started a pod. Raises `WaitTimeout`."""
     cluster.wait(obj)
     eventually(
@@ -56,7 +56,7 @@ def await_pods(cluster: Cluster, obj: Object) -> None:
     )
 
 
-def pods_behind(cluster: Cluster, obj: Object) -> list[Object]:
+def pods_behind(cluster: ConnectedCluster, obj: Object) -> list[Object]:
     """Returns the pods that a built-in object selects, or that a custom resource owns at any depth."""
     if group_of(obj) in {"", "apps"}:
         return pods_of(cluster.client, obj)
@@ -65,7 +65,7 @@ def pods_behind(cluster: Cluster, obj: Object) -> list[Object]:
     return [pod for pod in pods if _is_owned_by(cluster, pod, obj)]
 
 
-def _is_owned_by(cluster: Cluster, pod: Object, obj: Object) -> bool:
+def _is_owned_by(cluster: ConnectedCluster, pod: Object, obj: Object) -> bool:
     current: Object | None = pod
     for _ in range(_MAX_OWNERS):
         if current is None:

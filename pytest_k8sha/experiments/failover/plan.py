@@ -36,7 +36,7 @@ from pytest_k8sha.experiments.faults.spec import Percent
 if TYPE_CHECKING:
     from contextlib import AbstractContextManager
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.experiments.failover.mechanisms.base import Mechanism as FailoverMechanism
 
     Problem = tuple[tuple[str, ...], str]
@@ -402,12 +402,14 @@ class MechanismKind:
     name: str
     settings: type[BaseModel]
     """The model that validates the value under that key."""
-    create: Callable[[Any, Plan, Path, Mapping[str, Cluster]], FailoverMechanism]
+    create: Callable[[Any, Plan, Path, Mapping[str, ConnectedCluster]], FailoverMechanism]
     """Returns the mechanism, given its settings, the plan, the plan's folder and the clusters. `k8sha failover` and
     `k8sha recover` may pass no clusters."""
     validate: Callable[[Any, Plan, Path], Iterable[Problem]] | None = None
     """Yields the field path and the message of each inconsistency between its settings and the rest of the plan."""
-    example: Callable[[Mapping[str, Cluster], Path], AbstractContextManager[Path]] | None = None
+    example: (
+        Callable[[Mapping[str, ConnectedCluster], Path], AbstractContextManager[Path]] | None
+    ) = None
     """Runs an example service on the clusters, with its files in a folder, and yields the path of its plan."""
 
 

@@ -14,7 +14,7 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.providers.base import Address
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.faults.spec import ExperimentSpec, ManifestFormat
@@ -186,7 +186,7 @@ class PartitionBackend:
     """
 
     name: str
-    create: Callable[[Cluster], Partitioner | None]
+    create: Callable[[ConnectedCluster], Partitioner | None]
 
 
 @dataclass(frozen=True)
@@ -204,8 +204,8 @@ class ContainerKiller:
     """
 
     name: str
-    is_installed: Callable[[Cluster], bool]
-    kill: Callable[[Cluster, Object, str], None]
+    is_installed: Callable[[ConnectedCluster], bool]
+    kill: Callable[[ConnectedCluster, Object, str], None]
 
 
 @dataclass(frozen=True)
@@ -217,7 +217,7 @@ class ManifestEngine:
     """
 
     group: str
-    create: Callable[[Cluster], ChaosEngine]
+    create: Callable[[ConnectedCluster], ChaosEngine]
     manifest_format: ManifestFormat | None = None
     """Lets experiment files contain its manifests directly."""
     partition_backend: PartitionBackend | None = None

@@ -32,7 +32,7 @@ from pytest_k8sha.experiments.faults.lock import ClusterLock
 from pytest_k8sha.experiments.probes.outage import Fault
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.faults.spec import ExperimentSpec
 
@@ -172,7 +172,7 @@ class Experiment:
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: ConnectedCluster,
         spec: ExperimentSpec,
         engine: ChaosEngine,
         *,
@@ -480,7 +480,7 @@ class Experiment:
                 self._on_phase(phase)
 
 
-def require_ceiling(cluster: Cluster) -> None:
+def require_ceiling(cluster: ConnectedCluster) -> None:
     """Raises `NotEvaluated` if the cluster's impact ceiling allows no fault."""
     if cluster.ceiling < Impact.DISRUPT:
         raise NotEvaluated(

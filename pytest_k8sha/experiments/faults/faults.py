@@ -11,7 +11,7 @@ from pytest_k8sha.experiments.faults.experiment import Experiment
 from pytest_k8sha.experiments.faults.spec import ExperimentSpec, OtherSide, experiment_spec
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.experiments.faults.engine import ChaosEngine
 
 CHECK_RISKS = ("outage", "budget", "foreign")
@@ -52,7 +52,7 @@ def pod_fault_spec(
 
 
 def pod_fault(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     name: str,
     action: str,
     namespaces: Iterable[str],
@@ -75,7 +75,7 @@ def pod_fault(
 
 
 def node_fault(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     name: str,
     action: str,
     nodes: Iterable[str],

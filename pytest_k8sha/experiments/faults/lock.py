@@ -26,7 +26,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.probes.cluster_health.control_plane import age, server_time
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 _RELEASE_TIMEOUT = 60.0
 _RENEW_TIMEOUT = 5.0
@@ -53,7 +53,12 @@ class ClusterLock:
     """
 
     def __init__(
-        self, cluster: Cluster, experiment: str, seconds: float, *, folder: Path | None = None
+        self,
+        cluster: ConnectedCluster,
+        experiment: str,
+        seconds: float,
+        *,
+        folder: Path | None = None,
     ) -> None:
         self._cluster = cluster
         self._experiment = experiment

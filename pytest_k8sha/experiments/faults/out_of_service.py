@@ -14,7 +14,7 @@ from pytest_k8sha.clusters.cleanup.undo_names import OUT_OF_SERVICE
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 KEY = "node.kubernetes.io/out-of-service"
 TAINT = {"key": KEY, "value": "k8sha", "effect": "NoExecute"}
@@ -22,7 +22,7 @@ TAINT = {"key": KEY, "value": "k8sha", "effect": "NoExecute"}
 
 
 @contextmanager
-def tainted(cluster: Cluster, node: str) -> Iterator[None]:
+def tainted(cluster: ConnectedCluster, node: str) -> Iterator[None]:
     """Taints the node during the block. The node must be off: otherwise two nodes may write to one volume."""
     details = {"of": OUT_OF_SERVICE, "node": node}
     entry = undo.begin(cluster, f"taint {KEY} of node {node}", undo_spec=details)
@@ -34,12 +34,12 @@ def tainted(cluster: Cluster, node: str) -> Iterator[None]:
         undo.end(cluster, entry)
 
 
-def remove_taint(cluster: Cluster, details: Mapping[str, Any]) -> None:
+def remove_taint(cluster: ConnectedCluster, details: Mapping[str, Any]) -> None:
     """Removes the taint of `tainted`. Idempotent."""
     _update(cluster, details["node"], add=False)
 
 
-def _update(cluster: Cluster, name: str, *, add: bool) -> None:
+def _update(cluster: ConnectedCluster, name: str, *, add: bool) -> None:
     """Adds or removes `TAINT`. A patch replaces all taints, so it is retried if the node controller has changed them
     meanwhile."""
     nodes = cluster.resource("v1", "Node")

@@ -20,7 +20,7 @@ from pytest_k8sha.experiments.probes.measurement import Measurement
 from pytest_k8sha.experiments.probes.objective import Objective
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.faults.abort import Abort
     from pytest_k8sha.experiments.faults.engine import Observation
@@ -41,7 +41,7 @@ class Trial:
     `pytest_k8sha.experiments.faults.engines.registry.engine_for`).
     """
 
-    cluster: Cluster
+    cluster: ConnectedCluster
     orders: Sequence[ExperimentSpec]
     abort: Abort | None = None
     manual_abort: Callable[[], Observation] | None = None

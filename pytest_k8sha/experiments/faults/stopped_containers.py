@@ -22,7 +22,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.probes.outage import Fault
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 SUFFIX = "@stopped-by-k8sha"
@@ -33,7 +33,7 @@ STOP_TIMEOUT = 60.0
 
 
 @contextmanager
-def stopped(cluster: Cluster, pod: Object, container: str) -> Iterator[Fault]:
+def stopped(cluster: ConnectedCluster, pod: Object, container: str) -> Iterator[Fault]:
     """Stops a container during the block, and yields the time of the fault. Does not wait for its restart.
 
     The caller holds the `ClusterLock`. Raises `Inconclusive` if the container might come back with another image, does
@@ -93,7 +93,7 @@ def _require_same_image(pod: Object, container: str) -> None:
         )
 
 
-def restart(cluster: Cluster, details: Mapping[str, Any]) -> None:
+def restart(cluster: ConnectedCluster, details: Mapping[str, Any]) -> None:
     """Restores the image name of a stopped container. Idempotent; a replaced pod is not changed."""
 
     def restore() -> bool:
@@ -105,7 +105,7 @@ def restart(cluster: Cluster, details: Mapping[str, Any]) -> None:
     eventually(restore, what=f"the image of pod {details['pod']} is restored")
 
 
-def _set_suffix(cluster: Cluster, pod: Object, container: str, suffix: str) -> None:
+def _set_suffix(cluster: ConnectedCluster, pod: Object, container: str, suffix: str) -> None:
     """Makes ``suffix`` the suffix of a container's image name. The patch fails if the pod or its image has changed
     since ``pod`` was read."""
     for index, spec in enumerate(pod["spec"]["containers"]):

@@ -17,10 +17,10 @@ from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.experiments.backups.manifests.backup import Key
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
-    Make = Callable[[Mapping[str, Cluster]], "FederationEngine"]
+    Make = Callable[[Mapping[str, ConnectedCluster]], "FederationEngine"]
 
 
 @dataclass(frozen=True)
@@ -71,7 +71,7 @@ class EachMember:
     name = "none"
     marks: tuple[str, ...] = ()
 
-    def __init__(self, clusters: Mapping[str, Cluster]) -> None:
+    def __init__(self, clusters: Mapping[str, ConnectedCluster]) -> None:
         self.clusters = dict(clusters)
         self._errors: dict[str, str] = {}
 
@@ -104,7 +104,7 @@ class EachMember:
         self._errors = dict(zip(self.clusters, errors, strict=True))
 
 
-def put(cluster: Cluster, objects: Iterable[Object]) -> None:
+def put(cluster: ConnectedCluster, objects: Iterable[Object]) -> None:
     """Applies objects to one cluster. A missing namespace is created, so that the run owns it."""
     for manifest in objects:
         if manifest["kind"] == "Namespace":
@@ -115,7 +115,7 @@ def put(cluster: Cluster, objects: Iterable[Object]) -> None:
         cluster.apply([manifest])
 
 
-def take(cluster: Cluster, objects: Iterable[Object]) -> None:
+def take(cluster: ConnectedCluster, objects: Iterable[Object]) -> None:
     """Deletes objects from one cluster in reverse order. Missing objects are ignored."""
     for manifest in reversed(list(objects)):
         key = Key.of(manifest)

@@ -21,7 +21,7 @@ from pytest_k8sha.experiments.federation.engines import ClusterOverride, Federat
 from pytest_k8sha.experiments.federation.plan import Plan
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 Feature = Literal["weights", "discovery"]
@@ -82,7 +82,7 @@ class HubEngine(ABC):
     resync_period: ClassVar[float] = 0.0
     """The most seconds that the engine takes to notice drift, if no setting can shorten that."""
 
-    def __init__(self, clusters: Mapping[str, Cluster]) -> None:
+    def __init__(self, clusters: Mapping[str, ConnectedCluster]) -> None:
         self.clusters = dict(clusters)
         self.plan = Plan()
         self.namespace = ""
@@ -121,7 +121,7 @@ class HubEngine(ABC):
             )
 
     @cached_property
-    def hub(self) -> Cluster:
+    def hub(self) -> ConnectedCluster:
         """The cluster that holds the engine's objects. Raises `NotEvaluated` unless exactly one can be the hub."""
         names = [self.plan.hub] if self.plan.hub else list(self.clusters)
         if self.plan.hub and self.plan.hub not in self.clusters:
@@ -226,7 +226,9 @@ class HubEngine(ABC):
             put(self.hub, [manifest])
 
 
-def members_of(engine: FederationEngine, fleet: Mapping[str, Cluster]) -> dict[str, Cluster]:
+def members_of(
+    engine: FederationEngine, fleet: Mapping[str, ConnectedCluster]
+) -> dict[str, ConnectedCluster]:
     """Returns the clusters that should get an engine's objects: all but its hub."""
     hub = engine.hub.name if isinstance(engine, HubEngine) else ""
     return {name: cluster for name, cluster in fleet.items() if name != hub}

@@ -28,7 +28,7 @@ from pytest_k8sha.experiments.probes.interval import Interval
 from pytest_k8sha.models.fleet import drift
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.federation.plan import PropagationPlan
 
@@ -132,7 +132,7 @@ class Order:
             for name, count in self.replicas.items()
         ]
 
-    def lacks(self, cluster: Cluster) -> str:
+    def lacks(self, cluster: ConnectedCluster) -> str:
         """Returns the first difference from the shared desired state; empty if there is none."""
         for manifest in self.objects:
             key = Key.of(manifest)
@@ -147,7 +147,7 @@ class Order:
                 return f"{key} differs from the desired state at {path}"
         return ""
 
-    def remains(self, cluster: Cluster) -> str:
+    def remains(self, cluster: ConnectedCluster) -> str:
         """Describes the first object that still exists in the cluster; empty if all are gone."""
         for manifest in self.objects:
             key = Key.of(manifest)
@@ -182,7 +182,7 @@ def missing(expected: Any, actual: Any, path: str = "") -> str:
 
 @contextmanager
 def trial(
-    engine: FederationEngine, fleet: Mapping[str, Cluster], plan: PropagationPlan
+    engine: FederationEngine, fleet: Mapping[str, ConnectedCluster], plan: PropagationPlan
 ) -> Iterator[PropagationResult]:
     """Creates, changes and deletes the trial's objects while polling every cluster. Cleans up after the block.
 
@@ -208,7 +208,7 @@ def trial(
         drift.Override.parse(f"Deployment.apps/{namespace}/{LOAD}:spec.replicas", second.replicas)
     ]
     try:
-        reached: Mapping[str, Cluster] = fleet
+        reached: Mapping[str, ConnectedCluster] = fleet
         for name, desired in (("creation", first), ("change", second)):
             apply_change = partial(
                 engine.apply, [namespace_manifest, *desired.objects], desired.own
@@ -237,8 +237,8 @@ def trial(
 
 def _round(
     submit_change: Callable[[], None],
-    lacks: Callable[[Cluster], str],
-    fleet: Mapping[str, Cluster],
+    lacks: Callable[[ConnectedCluster], str],
+    fleet: Mapping[str, ConnectedCluster],
     limit: float,
 ) -> dict[str, Arrival]:
     """Submits a change, and polls every cluster from that moment on."""
@@ -290,7 +290,7 @@ def measure_arrival(lacks: Callable[[], str], began: float, limit: float) -> Arr
     return Arrival(Interval(last_lacking, math.inf if lacking else done), lacking)
 
 
-def _read(cluster: Cluster, desired: Order) -> list[Object]:
+def _read(cluster: ConnectedCluster, desired: Order) -> list[Object]:
     return [
         cluster.resource(manifest["apiVersion"], manifest["kind"]).get(
             manifest["metadata"]["name"], desired.space
@@ -299,11 +299,13 @@ def _read(cluster: Cluster, desired: Order) -> list[Object]:
     ]
 
 
-def _watch(result: PropagationResult, reached: Mapping[str, Cluster], desired: Order) -> None:
+def _watch(
+    result: PropagationResult, reached: Mapping[str, ConnectedCluster], desired: Order
+) -> None:
     """Records whether an object changes while nothing is applied."""
     deadline = clock.Deadline(result.steady)
 
-    def changed(cluster: Cluster) -> str:
+    def changed(cluster: ConnectedCluster) -> str:
         """Describes how an object differs from the desired state, or from its state when it was first read."""
         change = desired.lacks(cluster)
         if change:
@@ -320,7 +322,7 @@ def _watch(result: PropagationResult, reached: Mapping[str, Cluster], desired: O
                 return f"{key} was changed at {', '.join(paths)}"
         return ""
 
-    def watch_cluster(cluster: Cluster) -> tuple[str, str]:
+    def watch_cluster(cluster: ConnectedCluster) -> tuple[str, str]:
         """Returns the first change that it sees, and the error that ended the watch. Either may be empty."""
         try:
             change, spent = eventually(

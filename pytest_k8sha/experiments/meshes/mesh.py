@@ -12,7 +12,7 @@ from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 APP, VERSION = "app", "version"
@@ -35,7 +35,7 @@ class MeshService:
             return [service.object("mesh.example.com/v1", "Policy", spec)]
     """
 
-    cluster: Cluster
+    cluster: ConnectedCluster
     namespace: str
     name: str = SERVER
     port: int = PORT
@@ -133,7 +133,7 @@ class ServiceMesh:
     discovers_on_first_use: bool = False
     """Whether proxies, by design, ask the control plane when they first use a Service, and fail without it."""
 
-    def enrollment(self, cluster: Cluster) -> Enrollment:
+    def enrollment(self, cluster: ConnectedCluster) -> Enrollment:
         """Returns the labels and annotations with which pods join the mesh, or stay out of it."""
         return Enrollment()
 
@@ -168,7 +168,7 @@ class ServiceMesh:
         `NotEvaluated` if the two clusters are not in one mesh."""
         raise self._unsupported("failover between clusters")
 
-    def control_plane(self, cluster: Cluster) -> list[tuple[Object, str]]:
+    def control_plane(self, cluster: ConnectedCluster) -> list[tuple[Object, str]]:
         """Returns the pods of the control plane, each with the name of a container to stop."""
         raise self._unsupported("the loss of the control plane")
 
@@ -179,7 +179,7 @@ class ServiceMesh:
 SERVICE_MESHES: ExtensionPoint[ServiceMesh] = ExtensionPoint("ServiceMesh", ServiceMesh)
 
 
-def installed(cluster: Cluster) -> list[ServiceMesh]:
+def installed(cluster: ConnectedCluster) -> list[ServiceMesh]:
     """Returns the known meshes whose API group the cluster serves."""
     return [
         mesh for mesh in SERVICE_MESHES if f"api:{mesh.api_group}" in cluster.capabilities.known

@@ -27,7 +27,7 @@ from pytest_k8sha.experiments.meshes.mesh import (
 from pytest_k8sha.experiments.probes import traffic_thresholds
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
 
@@ -50,7 +50,7 @@ def time_limit(config: Any) -> float:
 
 
 def run_trial(
-    cluster: Cluster, judge: Judge, limit: float, trial: Callable[[Testbed, Judge], None]
+    cluster: ConnectedCluster, judge: Judge, limit: float, trial: Callable[[Testbed, Judge], None]
 ) -> None:
     """Runs a trial on each mesh of the cluster. An error with one mesh does not affect the others."""
     for mesh in installed(cluster):

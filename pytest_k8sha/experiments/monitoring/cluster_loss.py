@@ -15,7 +15,7 @@ from pytest_k8sha.experiments.failover.scenarios import cluster_faults
 from pytest_k8sha.experiments.probes.interval import Interval
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.experiments.monitoring.plan import MonitoredCluster, MonitoringPlan
     from pytest_k8sha.experiments.probes.metric_sources import MetricsClient
     from pytest_k8sha.experiments.probes.outage import Fault
@@ -157,7 +157,7 @@ def poll_server(client: MetricsClient, plan: MonitoringPlan, value: str) -> Poll
 
 
 def lose(
-    cluster: Cluster, monitored: MonitoredCluster, plan: MonitoringPlan, folder: Path
+    cluster: ConnectedCluster, monitored: MonitoredCluster, plan: MonitoringPlan, folder: Path
 ) -> LossRecord:
     """Runs the trial. ``folder`` contains the plan file.
 

@@ -13,7 +13,7 @@ from pytest_k8sha.core.model import Impact, nonce
 from pytest_k8sha.experiments.probes.target import Target
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 FASTEST = 100.0
 """The highest rate, in requests per second. Each opens a new TLS connection, which also loads the server."""
@@ -26,7 +26,7 @@ STALE = 65.0
 after 60 s (``--request-timeout``), and must not make a later write look lost."""
 
 
-def access(cluster: Cluster) -> dict[str, Any]:
+def access(cluster: ConnectedCluster) -> dict[str, Any]:
     """Returns the connection settings for the probe's process (see
     `pytest_k8sha.experiments.probes.clients.apicalls.client_of`)."""
     run = {"id": cluster.run.id, "owner": cluster.run.owner, "expires": cluster.run.expires}
@@ -36,7 +36,7 @@ def access(cluster: Cluster) -> dict[str, Any]:
 
 
 def apiread(
-    cluster: Cluster, *, url: str = "", server_name: str = "", uids: Sequence[str] = ()
+    cluster: ConnectedCluster, *, url: str = "", server_name: str = "", uids: Sequence[str] = ()
 ) -> Target:
     """Returns a target that reads one object with an etcd quorum read. The object must have the cluster's uid or one of
     ``uids``: a cluster restored from another one's snapshot has the other's uid.
@@ -58,7 +58,7 @@ def apiread(
 
 
 def apiwrite(
-    cluster: Cluster, *, namespace: str = "", url: str = "", server_name: str = ""
+    cluster: ConnectedCluster, *, namespace: str = "", url: str = "", server_name: str = ""
 ) -> Target:
     """Returns a target that writes to the probe's own ConfigMaps and verifies each write by reading it back.
 
@@ -83,7 +83,9 @@ def apiwrite(
     )
 
 
-def apirehearse(cluster: Cluster, method: str, path: str, body: Mapping[str, Any]) -> Target:
+def apirehearse(
+    cluster: ConnectedCluster, method: str, path: str, body: Mapping[str, Any]
+) -> Target:
     """Returns a target that sends a dry-run write (``dryRun=All``): it passes admission, and nothing is stored.
 
     ``body`` contains `experiments.probes.target.NONCE`, which the response must echo. If the object no longer
@@ -101,7 +103,7 @@ class ApiTarget(Target):
     and the body of a dry run.
     """
 
-    cluster: Cluster = field(kw_only=True)
+    cluster: ConnectedCluster = field(kw_only=True)
     writes: bool = False
     namespace: str = ""
     at: str = ""

@@ -11,7 +11,7 @@ from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.experiments import tenant_pods as escape_pods
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 UNBOUNDED = frozenset({"max", "-1"})
 
@@ -31,7 +31,7 @@ class Meter:
         return (self.used - earlier.used) / (self.at - earlier.at)
 
 
-def meter(cluster: Cluster, pod: dict[str, Any]) -> Meter:
+def meter(cluster: ConnectedCluster, pod: dict[str, Any]) -> Meter:
     """Reads the cgroup (v2 or v1) from inside the container. Raises `Inconclusive` if there is none."""
 
     def file(path: str) -> str:

@@ -19,7 +19,7 @@ from pytest_k8sha.core.plan_file import PlanModel
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 DEFAULT_SYSTEM = "prometheus"
 
@@ -136,7 +136,7 @@ class MetricSource:
     selector_problem: Callable[[str], str]
     rules_in_file: Callable[[Path], list[DeclaredRule]]
     """Raises `FileProblems`."""
-    rules_on_cluster: Callable[[Cluster], list[DeclaredRule]]
+    rules_on_cluster: Callable[[ConnectedCluster], list[DeclaredRule]]
 
 
 METRIC_SOURCES: ExtensionPoint[MetricSource] = ExtensionPoint("MetricSource", MetricSource)

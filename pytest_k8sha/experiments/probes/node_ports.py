@@ -12,7 +12,7 @@ from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
 from pytest_k8sha.core.model import nonce
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 EXCLUDE_FROM_LOAD_BALANCERS = "node.kubernetes.io/exclude-from-external-load-balancers"
 """The label that excludes a node from load balancers. ``kubeadm`` sets it on control-plane nodes, where the Service
@@ -24,7 +24,7 @@ TOPOLOGY_MODE = "service.kubernetes.io/topology-mode"
 
 @contextmanager
 def node_port(
-    cluster: Cluster, service: Mapping[str, Any], port: Mapping[str, Any]
+    cluster: ConnectedCluster, service: Mapping[str, Any], port: Mapping[str, Any]
 ) -> Iterator[int]:
     """Yields a node port for the pods of a Service, using a copy of the Service that exists during the block."""
     spec = node_port_service(service["spec"], port)
@@ -36,7 +36,7 @@ def node_port(
 
 @contextmanager
 def temporary_service(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     name: str,
     namespace: str,
     spec: Mapping[str, Any],
@@ -80,7 +80,7 @@ def leads_to_all(service: Mapping[str, Any]) -> bool:
 
 
 def address_of(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     service: Mapping[str, Any],
     nodes: Sequence[Mapping[str, Any]],
     avoid: Collection[str],
@@ -99,7 +99,7 @@ def address_of(
 
 
 def node_address(
-    cluster: Cluster, nodes: Sequence[Mapping[str, Any]], avoid: Collection[str], port: int
+    cluster: ConnectedCluster, nodes: Sequence[Mapping[str, Any]], avoid: Collection[str], port: int
 ) -> tuple[str, int] | None:
     """Returns the address of a node port for this machine, or None if all usable nodes are in ``avoid``."""
     address = entrance(nodes, avoid)

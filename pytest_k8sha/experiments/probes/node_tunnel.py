@@ -31,7 +31,7 @@ from pytest_k8sha.experiments.probes.target import Target
 from pytest_k8sha.models.routes.service_frontends import PATH
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 _CONNECT_TIMEOUT = 2.0
@@ -62,7 +62,7 @@ def unreachable_node(nodes: Iterable[Object], address: tuple[str, int]) -> str:
     return name_of(node)
 
 
-def tunnel_connector(cluster: Cluster, node: str, port: int) -> Callable[[], Forward]:
+def tunnel_connector(cluster: ConnectedCluster, node: str, port: int) -> Callable[[], Forward]:
     """Returns a function that opens one connection to a node port. Raises `Inconclusive` if there is no tunnel."""
     no_route = f"this machine cannot reach port {port} of node {node}"
     remedy = "run the test on a machine that can reach the nodes, or send the requests to a load balancer"
@@ -86,7 +86,7 @@ def _is_kube_proxy(pod: Object) -> bool:
     return is_on_host and name_of(pod).startswith("kube-proxy") and is_serving(pod)
 
 
-def with_route(cluster: Cluster, nodes: Iterable[Object], target: Target) -> Target:
+def with_route(cluster: ConnectedCluster, nodes: Iterable[Object], target: Target) -> Target:
     """Returns the target, or the same one behind a tunnel if it is on a node that this machine cannot reach.
 
     A load balancer is never bypassed, because it may be unreachable for users too. Raises `Inconclusive` if the target

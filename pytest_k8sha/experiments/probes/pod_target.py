@@ -14,14 +14,14 @@ from pytest_k8sha.experiments.probes.clients.pod_requests import KINDS
 from pytest_k8sha.experiments.probes.target import NONCE, Target
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 FASTEST = 50.0
 """The highest rate, in requests per second. Each passes the API server and a kubelet."""
 
 
 def inside(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     url: str,
     *,
     expect: str = "",
@@ -100,7 +100,7 @@ def check_askable(target: Target) -> None:
 class PodTarget(Target):
     """The target that `inside` returns."""
 
-    cluster: Cluster = field(kw_only=True)
+    cluster: ConnectedCluster = field(kw_only=True)
     namespace: str = ""
     labels: Mapping[str, str] = field(default_factory=dict)
     node: str = ""

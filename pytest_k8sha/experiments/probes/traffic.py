@@ -29,7 +29,7 @@ from pytest_k8sha.experiments.probes.target import Target
 from pytest_k8sha.models.routes.service_frontends import PATH, RATE, TIMEOUT, ServiceFrontend
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.models.workloads.model import Workload
@@ -48,7 +48,7 @@ class Traffic:
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: ConnectedCluster,
         fronts: Sequence[ServiceFrontend],
         threshold: TrialThreshold,
         *,

@@ -15,7 +15,7 @@ from pytest_k8sha.core.kubernetes.objects import group_of, is_being_deleted, val
 from pytest_k8sha.core.kubernetes.rollouts import is_on_delete, is_settled
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 
@@ -34,7 +34,7 @@ def is_custom(obj: Object) -> bool:
 
 
 def await_ready(
-    cluster: Cluster, objects: Iterable[Object], timeout: float
+    cluster: ConnectedCluster, objects: Iterable[Object], timeout: float
 ) -> list[dict[str, str]]:
     """Waits until each object is ready, gone, or certain not to start, and until its Services are routed. Returns a row
     for each that is not ready."""
@@ -70,7 +70,7 @@ def _has_started(obj: Object | None) -> tuple[bool, str]:
 _GOAL = conditions.Goal("is ready", _has_started, ready=True)
 
 
-def _state(cluster: Cluster, obj: Object) -> str:
+def _state(cluster: ConnectedCluster, obj: Object) -> str:
     """Describes why an object is not ready.
 
     Gives only counts and reasons, because messages and logs may quote a secret.

@@ -31,7 +31,7 @@ from pytest_k8sha.models.nodes.node_roles import is_control_plane
 from pytest_k8sha.models.workloads.inventory import KINDS
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
@@ -44,7 +44,7 @@ NO_POD = {"k8sha.dev/service": "deleted"}
 class ServiceRoute:
     """One port of a Service; ``port`` is its number or name, 0 for the first."""
 
-    cluster: Cluster
+    cluster: ConnectedCluster
     service: Object
     port: int | str
     node: str = ""
@@ -223,7 +223,7 @@ class ServiceRoute:
                 stop.wait(0.5)
 
 
-def await_termination(cluster: Cluster, namespace: str) -> None:
+def await_termination(cluster: ConnectedCluster, namespace: str) -> None:
     """Waits until the namespace has no terminating pods. Raises `WaitTimeout` well after the longest grace period."""
 
     def terminating() -> dict[str, int]:

@@ -31,7 +31,7 @@ from pytest_k8sha.models.routes.service_frontends import PATH
 from pytest_k8sha.models.workloads.namespaces import is_add_on, is_system
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.methods.resilience_verbs import TrafficSpec
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
@@ -64,7 +64,7 @@ class Traffic:
     probe: Probe
     users: MeasuredUsers
 
-    def __init__(self, cluster: Cluster, spec: TrafficSpec) -> None:
+    def __init__(self, cluster: ConnectedCluster, spec: TrafficSpec) -> None:
         self._cluster = cluster
         self._spec = spec
         self.routes: list[ServiceRoute] = []
@@ -239,7 +239,7 @@ class Traffic:
             request = grpc_detection.health_request(grpc_probe)
         return replace(http, url=f"{grpc_detection.base_url(http)}/{method}", request=request)
 
-    def _route(self, stack: ExitStack, cluster: Cluster) -> dict[str, Any]:
+    def _route(self, stack: ExitStack, cluster: ConnectedCluster) -> dict[str, Any]:
         spec = self._spec
         cluster.require_real_pods("traffic")
         route = ServiceRoute(cluster, cluster.get(spec.target, spec.namespace), spec.port)

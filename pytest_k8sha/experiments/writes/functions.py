@@ -18,7 +18,7 @@ from pytest_k8sha.experiments.writes.data_loss.writes import Record, WriteOutcom
 from pytest_k8sha.experiments.writes.store import ClusterStore, StoreUnavailable
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
 
@@ -77,7 +77,7 @@ class FunctionStore(ClusterStore):
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: ConnectedCluster,
         write: Callable[..., object],
         read: Callable[..., object],
         entries: Entries,

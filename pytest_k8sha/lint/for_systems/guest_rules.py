@@ -14,7 +14,7 @@ from pytest_k8sha.lint.declarations import combined
 from pytest_k8sha.lint.engine.finding import FieldPath, Rule
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge

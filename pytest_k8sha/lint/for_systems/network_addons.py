@@ -14,7 +14,7 @@ from pytest_k8sha.lint.containers.pods import PROBES, Container, Pod, Scope
 from pytest_k8sha.lint.engine.finding import FieldPath, Rule, Severity, severity_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge

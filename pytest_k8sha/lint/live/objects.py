@@ -17,7 +17,7 @@ from pytest_k8sha.lint.for_systems.system_rules import LINT_RULES
 from pytest_k8sha.lint.rule_runner import BUILT_IN
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.lint.containers.pods import Container

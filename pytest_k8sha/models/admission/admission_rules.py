@@ -12,7 +12,7 @@ from pytest_k8sha.core.kubernetes.selectors import selects, text
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 API = "admissionregistration.k8s.io/v1"
 
@@ -144,7 +144,7 @@ def _covers(rule: Mapping[str, Any], group: str, resource: str) -> bool:
     return not {resource, f"{resource}/*", "*", "*/*"}.isdisjoint(rule.get("resources") or ())
 
 
-def read(cluster: Cluster, namespace: str) -> list[AdmissionRule]:
+def read(cluster: ConnectedCluster, namespace: str) -> list[AdmissionRule]:
     """Returns the webhooks and policies as they apply to a namespace. Raises `ApiError` and `TransportError`."""
     labels = labels_of(cluster.snapshot.namespace(namespace))
     rules = []

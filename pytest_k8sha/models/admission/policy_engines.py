@@ -13,7 +13,7 @@ from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.core.kubernetes.objects import Object
 
@@ -63,7 +63,7 @@ EXEMPTING_ANNOTATIONS: ExtensionPoint[ExemptingAnnotation] = ExtensionPoint(
 )
 
 
-def read(cluster: Cluster, namespace: str) -> Iterator[EngineRule]:
+def read(cluster: ConnectedCluster, namespace: str) -> Iterator[EngineRule]:
     """Yields the rules that apply to a namespace. Raises `ApiError` and `TransportError`."""
     for kind in cluster.kinds:
         for engine in ADMISSION_ENGINES:

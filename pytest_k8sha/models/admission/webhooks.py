@@ -20,7 +20,7 @@ from pytest_k8sha.models.admission import admission_requests, match_conditions
 from pytest_k8sha.models.workloads.namespaces import is_managed
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 
@@ -122,7 +122,7 @@ class Hook:
         )
 
 
-def read(cluster: Cluster, namespaces: Iterable[str] = ()) -> list[Hook]:
+def read(cluster: ConnectedCluster, namespaces: Iterable[str] = ()) -> list[Hook]:
     """Reads the webhooks whose Service is in the given namespaces, or else in any that the provider does not manage.
     Omits webhooks that are called by URL. Raises `NotEvaluated` if there is none."""
     chosen = set(namespaces)
@@ -140,7 +140,7 @@ def is_selected(hook: Hook, chosen: set[str]) -> bool:
     return not is_managed(namespace)
 
 
-def configured(cluster: Cluster) -> Iterator[tuple[str, str, Object]]:
+def configured(cluster: ConnectedCluster) -> Iterator[tuple[str, str, Object]]:
     """Yields the kind and name of each configuration with each of its webhooks."""
     for kind in KINDS:
         for configuration in cluster.snapshot.list("admissionregistration.k8s.io/v1", kind):
@@ -148,7 +148,7 @@ def configured(cluster: Cluster) -> Iterator[tuple[str, str, Object]]:
                 yield kind, configuration["metadata"]["name"], webhook
 
 
-def read_all(cluster: Cluster) -> Iterator[Hook]:
+def read_all(cluster: ConnectedCluster) -> Iterator[Hook]:
     """The webhooks that have a Service, in all namespaces."""
     namespaces = {n["metadata"]["name"]: n for n in cluster.snapshot.list("v1", "Namespace")}
     services = {

@@ -16,7 +16,7 @@ from pytest_k8sha.core.kubernetes.objects import name_of, with_default_spec
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.core.kubernetes.objects import Object
 
@@ -29,7 +29,7 @@ GRANT_ACCESS = "apply the role that `k8sha rbac` prints; for a snapshot, then ta
 class ClusterObjects:
     """The objects of one cluster. A kind that a copy could not read from its source never looks empty."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: ConnectedCluster) -> None:
         self.cluster = cluster
         self._shared: dict[object, Any] = {}
         self._data_keys: dict[str, dict[tuple[str, str], Object] | None] = {}

@@ -39,7 +39,7 @@ from pytest_k8sha.models.nodes import node_lifecycle
 from pytest_k8sha.models.rbac.access import Pair, Rule
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 
@@ -177,7 +177,9 @@ class ClusterStatus:
 
 
 def look(
-    cluster: Cluster, seconds: float, on_progress: Callable[[ClusterStatus], None] | None = None
+    cluster: ConnectedCluster,
+    seconds: float,
+    on_progress: Callable[[ClusterStatus], None] | None = None,
 ) -> ClusterStatus:
     """Reads a cluster's status within about ``seconds``. Read errors are recorded in the status, not raised.
 
@@ -227,13 +229,15 @@ def _seconds_left(deadline: clock.Deadline, path: str) -> float:
     return max(deadline.left, 0.05)
 
 
-def _get(cluster: Cluster, deadline: clock.Deadline, path: str, **query: Any) -> Any:
+def _get(cluster: ConnectedCluster, deadline: clock.Deadline, path: str, **query: Any) -> Any:
     return cluster.client.request(
         "GET", path, query=query or None, timeout=_seconds_left(deadline, path)
     )
 
 
-def _items(cluster: Cluster, deadline: clock.Deadline, path: str, **query: Any) -> Iterator[Object]:
+def _items(
+    cluster: ConnectedCluster, deadline: clock.Deadline, path: str, **query: Any
+) -> Iterator[Object]:
     """Yields the objects of a list, page by page.
 
     A read-only run reuses its cached list of pods, to which ``query`` does not apply. Its bundled checks also reuse
@@ -257,7 +261,9 @@ def _items(cluster: Cluster, deadline: clock.Deadline, path: str, **query: Any) 
         page = {"continue": continue_token}
 
 
-def _read_version(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:
+def _read_version(
+    cluster: ConnectedCluster, deadline: clock.Deadline, status: ClusterStatus
+) -> None:
     """Reads the version of the API server, and measures its latency."""
     version = _get(cluster, deadline, "/version")
     status.version = str(version.get("gitVersion", ""))
@@ -273,7 +279,9 @@ def _read_version(cluster: Cluster, deadline: clock.Deadline, status: ClusterSta
     status.latency = tuple(latencies)
 
 
-def _read_health(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:
+def _read_health(
+    cluster: ConnectedCluster, deadline: clock.Deadline, status: ClusterStatus
+) -> None:
     """Reads what fails in the control plane and in kube-system.
 
     Records each failure immediately, because a later request may fail.
@@ -293,7 +301,9 @@ def _read_health(cluster: Cluster, deadline: clock.Deadline, status: ClusterStat
         status.failing += (problem,)
 
 
-def _incomplete_system_workloads(cluster: Cluster, deadline: clock.Deadline) -> Iterator[str]:
+def _incomplete_system_workloads(
+    cluster: ConnectedCluster, deadline: clock.Deadline
+) -> Iterator[str]:
     """Yields a text for each Deployment and DaemonSet of kube-system that lacks ready pods."""
     # This takes more requests, so it is read only once a DaemonSet lacks a pod.
     exempt_pods = cache(lambda: _daemons_on_transitional_nodes(cluster, deadline))
@@ -314,7 +324,9 @@ def _incomplete_system_workloads(cluster: Cluster, deadline: clock.Deadline) -> 
             yield f"{kind} {name}: {ready} of {desired} ready"
 
 
-def _daemons_on_transitional_nodes(cluster: Cluster, deadline: clock.Deadline) -> Counter[str]:
+def _daemons_on_transitional_nodes(
+    cluster: ConnectedCluster, deadline: clock.Deadline
+) -> Counter[str]:
     """The number of pods of each DaemonSet of kube-system that are not ready on a node that is joining or being
     removed. Empty if nodes or pods cannot be listed."""
     daemons = Counter[str]()
@@ -329,7 +341,7 @@ def _daemons_on_transitional_nodes(cluster: Cluster, deadline: clock.Deadline) -
     return daemons
 
 
-def _leaderless(cluster: Cluster, deadline: clock.Deadline) -> Iterator[str]:
+def _leaderless(cluster: ConnectedCluster, deadline: clock.Deadline) -> Iterator[str]:
     """Yields the `LEADERS` that have no leader, by the server's clock. Skips one without a Lease: not every
     distribution runs it as a separate process."""
     for name in LEADERS:
@@ -352,7 +364,9 @@ def _leaderless(cluster: Cluster, deadline: clock.Deadline) -> Iterator[str]:
             yield f"{name}: no leader for {lease_age:.0f} s"
 
 
-def _read_certificate(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:  # noqa: ARG001 - as every part
+def _read_certificate(
+    cluster: ConnectedCluster, deadline: clock.Deadline, status: ClusterStatus  # noqa: ARG001
+) -> None:
     """Reads the serving certificate directly: a context that skips verification would not notice its expiry."""
     url = urlsplit(status.server)
     if url.scheme != "https" or not url.hostname:
@@ -368,7 +382,7 @@ def _read_certificate(cluster: Cluster, deadline: clock.Deadline, status: Cluste
     status.certificate_expiry = answer.certificate.ends.timestamp()
 
 
-def _read_nodes(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:
+def _read_nodes(cluster: ConnectedCluster, deadline: clock.Deadline, status: ClusterStatus) -> None:
     """Reads the nodes, and the share of their CPU and memory that pods request."""
     capacity: dict[str, Fraction] = defaultdict(Fraction)
     with_old_status = set()
@@ -404,7 +418,7 @@ def _is_old(heartbeat: str | None) -> bool:
     return clock.epoch() - seconds_of(heartbeat) > _MAX_HEARTBEAT_AGE
 
 
-def _renewing_nodes(cluster: Cluster, deadline: clock.Deadline) -> set[str]:
+def _renewing_nodes(cluster: ConnectedCluster, deadline: clock.Deadline) -> set[str]:
     """Returns the nodes that renew their Lease, which is the other form of heartbeat. Empty if that cannot be read."""
     path = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
     names = set()
@@ -416,7 +430,7 @@ def _renewing_nodes(cluster: Cluster, deadline: clock.Deadline) -> set[str]:
     return names
 
 
-def _requested(cluster: Cluster, deadline: clock.Deadline) -> dict[str, Fraction]:
+def _requested(cluster: ConnectedCluster, deadline: clock.Deadline) -> dict[str, Fraction]:
     """Returns the sum of the requests of all pods, by resource."""
     unfinished = "status.phase!=Succeeded,status.phase!=Failed"
 
@@ -428,7 +442,9 @@ def _requested(cluster: Cluster, deadline: clock.Deadline) -> dict[str, Fraction
     return requested
 
 
-def _read_load_balancers(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:
+def _read_load_balancers(
+    cluster: ConnectedCluster, deadline: clock.Deadline, status: ClusterStatus
+) -> None:
     """Counts the Services of type LoadBalancer, and finds those without an address."""
     services = _items(cluster, deadline, "/api/v1/services")
     balancers = [service for service in services if service["spec"].get("type") == "LoadBalancer"]
@@ -441,7 +457,9 @@ def _read_load_balancers(cluster: Cluster, deadline: clock.Deadline, status: Clu
     status.pending_balancers = tuple(f"{meta['namespace']}/{meta['name']}" for meta in pending)
 
 
-def _read_permissions(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:
+def _read_permissions(
+    cluster: ConnectedCluster, deadline: clock.Deadline, status: ClusterStatus
+) -> None:
     """Reads the client's own permissions from the cluster's authorizers: from the rules for one namespace if the server
     reports them as complete, or else with one access review per verb and resource."""
     pairs = [Pair(verb, group, resource) for group, resource in NAMESPACED for verb in VERBS]
@@ -467,7 +485,9 @@ def _read_permissions(cluster: Cluster, deadline: clock.Deadline, status: Cluste
             )
 
 
-def _is_allowed(cluster: Cluster, deadline: clock.Deadline, pair: Pair, namespace: str) -> bool:
+def _is_allowed(
+    cluster: ConnectedCluster, deadline: clock.Deadline, pair: Pair, namespace: str
+) -> bool:
     attributes = {
         "verb": pair.verb,
         "group": pair.group,
@@ -480,7 +500,7 @@ def _is_allowed(cluster: Cluster, deadline: clock.Deadline, pair: Pair, namespac
     return bool(review.get("allowed"))
 
 
-def _review(cluster: Cluster, deadline: clock.Deadline, kind: str, spec: Object) -> Object:
+def _review(cluster: ConnectedCluster, deadline: clock.Deadline, kind: str, spec: Object) -> Object:
     """Asks the API server about the client's own permissions, and returns the status of the review."""
     path = f"/apis/authorization.k8s.io/v1/{kind.lower()}s"
     body = {"apiVersion": "authorization.k8s.io/v1", "kind": kind, "spec": spec}
@@ -488,7 +508,7 @@ def _review(cluster: Cluster, deadline: clock.Deadline, kind: str, spec: Object)
     return dict(answer.get("status") or {})
 
 
-_PARTS: dict[str, Callable[[Cluster, clock.Deadline, ClusterStatus], None]] = {
+_PARTS: dict[str, Callable[[ConnectedCluster, clock.Deadline, ClusterStatus], None]] = {
     "version and latency": _read_version,
     "certificate": _read_certificate,
     HEALTH: _read_health,

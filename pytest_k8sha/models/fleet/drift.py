@@ -34,7 +34,7 @@ from pytest_k8sha.experiments.backups.manifests.backup import Key
 from pytest_k8sha.models.routes.route_apis import ROUTE_APIS
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 
 TIMEOUT = 60.0
@@ -227,7 +227,7 @@ def kind_of(text: str) -> tuple[str, str]:
 
 
 def gather(
-    clusters: Mapping[str, Cluster],
+    clusters: Mapping[str, ConnectedCluster],
     kinds: Sequence[tuple[str, str]],
     namespace: str = "",
     labels: str = "",
@@ -305,7 +305,7 @@ class _Reader:
     labels: str
     unreadable: dict[tuple[str, str], str] = field(default_factory=dict)
 
-    def read(self, cluster: Cluster) -> _Listing | K8shaError:
+    def read(self, cluster: ConnectedCluster) -> _Listing | K8shaError:
         try:
             system = cluster.client.get("/api/v1/namespaces/kube-system")
             listing = _Listing(str(system["metadata"]["uid"]))
@@ -316,7 +316,7 @@ class _Reader:
             return error
         return listing
 
-    def _add_required(self, cluster: Cluster, listing: _Listing) -> None:
+    def _add_required(self, cluster: ConnectedCluster, listing: _Listing) -> None:
         for version, kind in self.kinds:
             try:
                 listing.objects += self._list(cluster, version, kind, listing)
@@ -329,7 +329,7 @@ class _Reader:
                     ) from error
                 listing.absent[version, kind] = error
 
-    def _add_optional(self, cluster: Cluster, listing: _Listing) -> None:
+    def _add_optional(self, cluster: ConnectedCluster, listing: _Listing) -> None:
         for kind in cluster.client.discovery.preferred:
             if (kind.group, kind.kind) not in self.optional:
                 continue
@@ -343,7 +343,9 @@ class _Reader:
             # Clusters may prefer different versions of a kind.
             listing.objects += [{**obj, "apiVersion": f"{kind.group}/*"} for obj in objects]
 
-    def _list(self, cluster: Cluster, version: str, kind: str, listing: _Listing) -> list[Object]:
+    def _list(
+        self, cluster: ConnectedCluster, version: str, kind: str, listing: _Listing
+    ) -> list[Object]:
         objects = cluster.resource(version, kind).list(self.namespace, labels=self.labels or None)
         kept = []
         for obj in objects:
@@ -356,7 +358,7 @@ class _Reader:
 
 
 def read(
-    clusters: Mapping[str, Cluster],
+    clusters: Mapping[str, ConnectedCluster],
     kinds: Sequence[tuple[str, str]],
     namespace: str = "",
     timeout: float = TIMEOUT,

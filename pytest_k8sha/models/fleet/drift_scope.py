@@ -13,7 +13,7 @@ from pytest_k8sha.core.text import listed
 if TYPE_CHECKING:
     from collections import Counter
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.discovery import Kind
 
 _FIRST = ("Secret", "PersistentVolumeClaim", "HorizontalPodAutoscaler", "StorageClass")
@@ -47,7 +47,7 @@ class LeftOut:
 
 
 def other_kinds(
-    clusters: Iterable[Cluster],
+    clusters: Iterable[ConnectedCluster],
     kinds: Iterable[tuple[str, str]],
     optional: Collection[tuple[str, str]] = (),
 ) -> list[str]:

@@ -16,7 +16,7 @@ from pytest_k8sha.core.wait import at_once
 from pytest_k8sha.models.fleet.cluster_status import HEALTH, IDENTITY, NODES, ClusterStatus, look
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 TIMEOUT = 10.0
 SLOW = 1.0
@@ -54,7 +54,7 @@ class Overview:
     statuses: list[ClusterStatus]
     took: float = 0.0
     remarks: list[Remark] = field(default_factory=list)
-    clusters: Mapping[str, Cluster] = field(default_factory=dict)
+    clusters: Mapping[str, ConnectedCluster] = field(default_factory=dict)
     """The clusters that a run can send further requests to."""
 
     @property
@@ -88,7 +88,7 @@ class Overview:
         }
 
 
-def collect_status(clusters: Mapping[str, Cluster], timeout: float = TIMEOUT) -> Overview:
+def collect_status(clusters: Mapping[str, ConnectedCluster], timeout: float = TIMEOUT) -> Overview:
     """Reads all clusters in parallel, so those that hang cost one ``timeout`` (seconds) in total.
 
     Never waits longer, because a credential plugin may hang beyond the reach of request timeouts.

@@ -20,7 +20,7 @@ from pytest_k8sha.core.kubernetes.objects import Object, name_of, value_at
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 Purpose = Literal["pods", "services", "load-balancers", "global"]
 """``global`` addresses stand for those of pods and Services in a network that translates addresses."""
@@ -134,7 +134,7 @@ class RangeSource:
 ADDRESS_RANGES: ExtensionPoint[RangeSource] = ExtensionPoint("RangeSource", RangeSource)
 
 
-def cluster_reader(cluster: Cluster) -> Reader:
+def cluster_reader(cluster: ConnectedCluster) -> Reader:
     """Returns a reader that sends each request once."""
 
     @cache
@@ -156,7 +156,7 @@ def cluster_reader(cluster: Cluster) -> Reader:
     return read
 
 
-def _served_version(cluster: Cluster, group: str, kind: str) -> str | None:
+def _served_version(cluster: ConnectedCluster, group: str, kind: str) -> str | None:
     """Returns the preferred apiVersion of a kind; None if the cluster does not serve it."""
     for served in cluster.client.discovery.preferred:
         if served.group == group and served.kind == kind:

@@ -25,7 +25,7 @@ from pytest_k8sha.models.network.endpoints import TCP, Pod
 from pytest_k8sha.models.network.policy import Selector
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 
@@ -34,7 +34,7 @@ class ClusterView:
     """Gives an add-on read access to a cluster. ``namespaces`` and ``pods`` are those of the tenants. The methods
     raise `RequestError`."""
 
-    cluster: Cluster
+    cluster: ConnectedCluster
     namespaces: Mapping[str, Object]
     pods: Sequence[Object]
     _lists: dict[tuple[str, str], Sequence[Object]] = field(default_factory=dict)

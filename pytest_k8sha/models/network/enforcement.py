@@ -16,7 +16,7 @@ from pytest_k8sha.core.kubernetes.objects import annotations_of, value_at
 from pytest_k8sha.core.model import ObjectRef
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 NOT_ENFORCED = "policies-not-enforced"
@@ -50,7 +50,7 @@ _K3S_ARGUMENTS = "k3s.io/node-args"
 _K3S_WITHOUT_POLICIES = re.compile(r'--disable-network-policy(?!(=|",\s*")false)')
 
 
-def doubts(cluster: Cluster) -> Iterator[Finding]:
+def doubts(cluster: ConnectedCluster) -> Iterator[Finding]:
     """Yields a finding unless a known agent enforces NetworkPolicies: failed if the network plugin is known not to,
     and otherwise skipped."""
     try:

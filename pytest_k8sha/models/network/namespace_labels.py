@@ -13,7 +13,7 @@ from pytest_k8sha.models.rbac.rbac_rules import RbacRules
 from pytest_k8sha.models.tenants.discovery.namespace_owners import is_managed_label
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.models.network.admin import AdminIngress, AdminPolicy
     from pytest_k8sha.models.network.policy import EgressRule, IngressRule, Policy, Selector
     from pytest_k8sha.models.tenants.tenant import Persona, Tenant
@@ -44,7 +44,7 @@ def selectors(policies: Iterable[Policy], admin: Iterable[AdminPolicy]) -> list[
     return found
 
 
-def writers(cluster: Cluster, tenants: Sequence[Tenant]) -> dict[str, str]:
+def writers(cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> dict[str, str]:
     """Maps each namespace to a user of its tenant who may update it or create another. Empty if RBAC cannot be read."""
     found = {}
     try:

@@ -24,7 +24,7 @@ from pytest_k8sha.models.network.policy import DIRECTIONS, Direction, Policy, Se
 from pytest_k8sha.models.network.unevaluated import Unevaluated
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.discovery import Kind
 
 IP_BLOCK = "whether an ipBlock matches pod IPs depends on the network plugin: it does in Calico, and not in Cilium"
@@ -40,7 +40,7 @@ class Rules:
     cilium: bool = False
 
     @classmethod
-    def of(cls, cluster: Cluster, namespace: str = "") -> Rules:
+    def of(cls, cluster: ConnectedCluster, namespace: str = "") -> Rules:
         """Reads the rules, with the NetworkPolicies of one namespace or of all. A policy that cannot be parsed is
         unevaluated. Raises `RequestError` if NetworkPolicies cannot be listed."""
         objects = cluster.snapshot.current(written.API_VERSION, "NetworkPolicy", namespace)
@@ -182,7 +182,7 @@ def _is_admin(kind: Kind) -> bool:
     return kind.group == cluster_policy.GROUP and kind.kind in {*KINDS, cluster_policy.KIND}
 
 
-def _other_kinds(cluster: Cluster) -> Rules:
+def _other_kinds(cluster: ConnectedCluster) -> Rules:
     """Reads all policies that are not NetworkPolicies of Kubernetes: admin policies, and those of add-ons."""
     overruling = unevaluated.read(
         cluster, lambda kind: kind.group == written.GROUP or _is_admin(kind)

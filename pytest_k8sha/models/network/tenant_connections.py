@@ -37,7 +37,7 @@ from pytest_k8sha.models.network.reachability import (
 from pytest_k8sha.models.network.rules import IP_BLOCK, Rules
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.models.network.policy import IPBlock, Selector
     from pytest_k8sha.models.network.unevaluated import Unevaluated
@@ -302,7 +302,7 @@ def _shortened(rows: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:
     return (notable + closed)[:ROWS]
 
 
-def read(cluster: Cluster, tenants: Sequence[Tenant]) -> TenantConnections:
+def read(cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> TenantConnections:
     """Reads the policies of the cluster, and the pods of the tenants' namespaces.
 
     Raises `UsageError` for a namespace that does not exist, `ApiError` and `TransportError`.
@@ -345,7 +345,7 @@ def read(cluster: Cluster, tenants: Sequence[Tenant]) -> TenantConnections:
     )
 
 
-def _read_namespaces(cluster: Cluster, tenants: Sequence[Tenant]) -> dict[str, Object]:
+def _read_namespaces(cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> dict[str, Object]:
     """Returns the tenants' namespaces by name."""
     names = [name for tenant in tenants for name in tenant.namespaces]
     existing = {name_of(obj): obj for obj in cluster.snapshot.current("v1", "Namespace")}
@@ -360,7 +360,7 @@ def _read_namespaces(cluster: Cluster, tenants: Sequence[Tenant]) -> dict[str, O
 
 
 def _read_pods(
-    cluster: Cluster, namespaces: Iterable[str]
+    cluster: ConnectedCluster, namespaces: Iterable[str]
 ) -> tuple[dict[str, list[Object]], list[str]]:
     """Returns the pods on the pod network by namespace, and the names of the hostNetwork pods."""
     on_pod_network: dict[str, list[Object]] = {}
@@ -406,7 +406,7 @@ def _selects_by_free_labels(rules: Rules, addons: AddonPolicies) -> bool:
     return not all(namespace_labels.is_protected(key) for key in addons.keys("namespace label"))
 
 
-def _address_of_new_pod(cluster: Cluster, pods: Iterable[Object]) -> str:
+def _address_of_new_pod(cluster: ConnectedCluster, pods: Iterable[Object]) -> str:
     """Returns an IP that a new pod could get: that of a running pod, or else one from a node's pod CIDR."""
     for pod in pods:
         ip = (pod.get("status") or {}).get("podIP")

@@ -13,7 +13,7 @@ from pytest_k8sha.models.network.policy import DIRECTIONS, Direction, Selector
 from pytest_k8sha.models.tenants.messages import listed
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.models.network.endpoints import Namespace
@@ -61,7 +61,7 @@ def effect_of(kind: Kind) -> PolicyEffect | None:
     return PolicyEffect()
 
 
-def read(cluster: Cluster, evaluated: Callable[[Kind], bool]) -> list[Unevaluated]:
+def read(cluster: ConnectedCluster, evaluated: Callable[[Kind], bool]) -> list[Unevaluated]:
     """Returns the policies of all kinds that are not ``evaluated``. A kind that cannot be listed counts as a
     cluster-wide policy."""
     policies: list[Unevaluated] = []
@@ -107,7 +107,7 @@ def read(cluster: Cluster, evaluated: Callable[[Kind], bool]) -> list[Unevaluate
     return policies
 
 
-def ip_block_skips_pods(cluster: Cluster) -> bool:
+def ip_block_skips_pods(cluster: ConnectedCluster) -> bool:
     """Returns whether the cluster has a network plugin in which an ipBlock does not match pod IPs."""
     addons = [addon for addon in NETWORK_ADDONS if not addon.ip_block_matches_pods]
     return any(addon.serves(kind) for addon in addons for kind in cluster.kinds)

@@ -30,7 +30,7 @@ from pytest_k8sha.models.rbac.rule_comparison import allows
 if TYPE_CHECKING:
     from concurrent.futures import Executor
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.models.rbac.access_scan import Review
     from pytest_k8sha.models.tenants.tenant import Persona, Tenant
@@ -51,7 +51,9 @@ def served_pairs(kinds: Iterable[Kind], *, namespaced: bool) -> list[Pair]:
     return pairs
 
 
-def scan(cluster: Cluster, questions: Iterable[tuple[Persona, str | Sequence[str]]]) -> list[Scan]:
+def scan(
+    cluster: ConnectedCluster, questions: Iterable[tuple[Persona, str | Sequence[str]]]
+) -> list[Scan]:
     """Decides the whole matrix for each persona and namespace; ``""`` is the cluster scope. Only cluster-scoped
     resources are reviewed there: a cluster-wide permission on a namespaced resource shows up in the neighbour's
     namespace."""

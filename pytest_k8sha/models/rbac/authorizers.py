@@ -18,7 +18,7 @@ from pytest_k8sha.core.model import nonce
 from pytest_k8sha.models.rbac.rbac_rules import ANONYMOUS, RbacRules
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.client import Client
 
 REVIEWS = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
@@ -38,7 +38,7 @@ Rules = tuple[list[dict[str, Any]], bool]
 class User(Protocol):
     """What the authorizers need to know about a `Persona`."""
 
-    cluster: Cluster
+    cluster: ConnectedCluster
     role: str
     home: str
     home_namespaces: tuple[str, ...]
@@ -56,7 +56,7 @@ class User(Protocol):
 class Authorizers:
     """What is known about the authorizers of one cluster. The checks of a read-only run share it."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: ConnectedCluster) -> None:
         self._cluster = cluster
         self._unknown_user = nonce("k8sha-nobody")
         self.confirmed: Counter[Hashable] = Counter()
@@ -65,7 +65,7 @@ class Authorizers:
         """How the server has contradicted the rules, and the identities with rules that no binding explains."""
 
     @classmethod
-    def of(cls, cluster: Cluster) -> Authorizers:
+    def of(cls, cluster: ConnectedCluster) -> Authorizers:
         return cluster.snapshot.derived("authorizers", lambda: cls(cluster))
 
     @cached_property

@@ -24,7 +24,7 @@ from pytest_k8sha.models.rbac.rbac_rules import FOR_USERS as FOR_USERS
 from pytest_k8sha.models.rbac.rbac_rules import subject_name
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.models.diagnosis.failure_state.object_reader import Reader
     from pytest_k8sha.models.tenants.tenant import Persona
@@ -125,7 +125,7 @@ def granted_by(reason: str) -> tuple[str, str, str] | None:
     return binding.namespace, binding.name, authorizer_name(subject)
 
 
-def explain(cluster: Cluster, reason: str, pair: Pair | None = None) -> str:
+def explain(cluster: ConnectedCluster, reason: str, pair: Pair | None = None) -> str:
     """Extends the reason with the rule that matches ``pair``, if any, and the role that it is aggregated from."""
     grant = RBAC_REASON.search(reason)
     if not grant or pair is None:
@@ -147,7 +147,7 @@ def explain(cluster: Cluster, reason: str, pair: Pair | None = None) -> str:
     return reason
 
 
-def _origin_of_rule(cluster: Cluster, role: dict[str, Any], pair: Pair) -> _Origin:
+def _origin_of_rule(cluster: ConnectedCluster, role: dict[str, Any], pair: Pair) -> _Origin:
     """Returns the role that an aggregated rule comes from, and whether that is a default role of Kubernetes."""
     try:
         sources = [*_sources(cluster.snapshot.list(_API, "ClusterRole"), role, pair, set())]

@@ -12,7 +12,7 @@ from pytest_k8sha.models.rbac.authorizers import Authorizers
 from pytest_k8sha.models.rbac.rbac_rules import ACCOUNT, ACCOUNTS, API_VERSION, subjects_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 _ACCOUNT = f"User {ACCOUNT}"
 _ACCOUNTS = f"Group {ACCOUNTS}"
@@ -22,7 +22,7 @@ _ACCOUNTS = f"Group {ACCOUNTS}"
 class Membership:
     """Who is known to belong to a tenant."""
 
-    cluster: Cluster
+    cluster: ConnectedCluster
     name: str
     namespaces: tuple[str, ...]
     personas: frozenset[str]
@@ -43,7 +43,7 @@ class TenantMember:
     """Why it counts as a member."""
     remedy: str
 
-    def rules_in(self, cluster: Cluster, namespace: str) -> list[Rule]:
+    def rules_in(self, cluster: ConnectedCluster, namespace: str) -> list[Rule]:
         kind, _, name = self.subject.partition(" ")
         user = "k8sha-group-member" if kind == "Group" else name
         groups: tuple[str, ...] = (name,) if kind == "Group" else ()
@@ -90,7 +90,7 @@ def without_persona(tenant: Membership, namespace: str) -> Iterator[TenantMember
             yield member
 
 
-def accounts_bound_in(cluster: Cluster, namespace: str) -> dict[str, list[str]]:
+def accounts_bound_in(cluster: ConnectedCluster, namespace: str) -> dict[str, list[str]]:
     """Returns the service accounts with a binding that applies in ``namespace``, by their own namespace.
 
     Raises `ApiError` if the bindings cannot be listed.
@@ -137,7 +137,7 @@ def _account(subject: str) -> tuple[str, str]:
     return namespace, name
 
 
-def _bound_in(cluster: Cluster, namespaces: Iterable[str]) -> set[str]:
+def _bound_in(cluster: ConnectedCluster, namespaces: Iterable[str]) -> set[str]:
     """Returns the subjects of the RoleBindings there. The empty name stands for the ClusterRoleBindings."""
     subjects = set()
     for namespace in namespaces:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from pytest_k8sha.core.kubernetes.objects import name_of, namespace_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 GROUP = "rbac.authorization.k8s.io"
 API_VERSION = f"{GROUP}/v1"
@@ -85,7 +85,7 @@ class _Grant(NamedTuple):
 class RbacRules:
     """The RBAC rules of a cluster, by subject. Raises `RequestError` if an RBAC kind cannot be listed."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: ConnectedCluster) -> None:
         roles = {
             (role["metadata"].get("namespace", ""), name_of(role)): role.get("rules") or []
             for kind in ("ClusterRole", "Role")
@@ -110,7 +110,7 @@ class RbacRules:
                     by_subject.setdefault(name, []).extend(rules)
 
     @classmethod
-    def of_cluster(cls, cluster: Cluster) -> RbacRules:
+    def of_cluster(cls, cluster: ConnectedCluster) -> RbacRules:
         """Returns the rules of a cluster. The checks of a read-only run share one instance."""
         return cluster.snapshot.derived("rbac", lambda: cls(cluster))
 

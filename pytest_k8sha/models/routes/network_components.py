@@ -11,7 +11,7 @@ from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 
@@ -42,7 +42,7 @@ class NetworkComponent:
     loss_remedy: str
     """What to check if the loss of a replica has an effect."""
     min_replicas: int = 2
-    leader: Callable[[Cluster, Sequence[Object]], Object | None] | None = None
+    leader: Callable[[ConnectedCluster, Sequence[Object]], Object | None] | None = None
     """Returns the one of the pods that does the work, or None at the moment. Not set if all replicas work."""
 
     @property
@@ -68,7 +68,7 @@ class FlowRelay(NetworkComponent):
         NetworkAddon("net.example.com", {}, flow_relay=relay)
     """
 
-    peers: Callable[[Cluster, Object], Mapping[str, bool]]
+    peers: Callable[[ConnectedCluster, Object], Mapping[str, bool]]
     """Returns for each node with a ready agent whether a pod of the relay is connected to it. Raises `K8shaError` if
     that cannot be read."""
 
@@ -95,7 +95,9 @@ class Replicas:
         return f"{self.component.name} in {self.namespace}"
 
 
-def served(cluster: Cluster, components: Iterable[NetworkComponent]) -> list[NetworkComponent]:
+def served(
+    cluster: ConnectedCluster, components: Iterable[NetworkComponent]
+) -> list[NetworkComponent]:
     """Returns the components whose add-on is on the cluster. A system may list one for each of its API groups."""
     groups = {kind.group for kind in cluster.client.discovery.preferred}
     by_name = {
@@ -104,7 +106,7 @@ def served(cluster: Cluster, components: Iterable[NetworkComponent]) -> list[Net
     return list(by_name.values())
 
 
-def replicas_of(cluster: Cluster, component: NetworkComponent) -> list[Replicas]:
+def replicas_of(cluster: ConnectedCluster, component: NetworkComponent) -> list[Replicas]:
     """Returns the installations of a component, including those whose Deployment has no pods."""
     pods: dict[str, list[Object]] = {}
     for deployment in cluster.resource("apps/v1", "Deployment").list():

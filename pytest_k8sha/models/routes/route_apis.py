@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.finding import Finding
 
 UNCONFIRMED = "controller-unconfirmed"
@@ -38,22 +38,24 @@ class RouteAPI:
 
     api_group: str
     route_kinds: Sequence[str]
-    check_references: Callable[[Cluster, Collection[str]], Iterable[Finding]]
+    check_references: Callable[[ConnectedCluster, Collection[str]], Iterable[Finding]]
     """Evaluates whether its objects refer to objects that exist."""
-    skip_routes: Callable[[Cluster, Collection[str], str], Iterable[Finding]]
+    skip_routes: Callable[[ConnectedCluster, Collection[str], str], Iterable[Finding]]
     """Returns a skipped result with the given reason for each route."""
 
 
 ROUTE_APIS: ExtensionPoint[RouteAPI] = ExtensionPoint("IngressSystem.route_apis", RouteAPI)
 
 
-def references(cluster: Cluster, namespaces: Collection[str]) -> Iterator[Finding]:
+def references(cluster: ConnectedCluster, namespaces: Collection[str]) -> Iterator[Finding]:
     """Checks that the routes of all registered APIs refer to objects that exist."""
     for api in ROUTE_APIS:
         yield from api.check_references(cluster, namespaces)
 
 
-def skipped(cluster: Cluster, namespaces: Collection[str], reason: str) -> Iterator[Finding]:
+def skipped(
+    cluster: ConnectedCluster, namespaces: Collection[str], reason: str
+) -> Iterator[Finding]:
     """Reports each route as skipped, for a check that supports only Ingresses."""
     for api in ROUTE_APIS:
         yield from api.skip_routes(cluster, namespaces, reason)

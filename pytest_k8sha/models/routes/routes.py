@@ -12,7 +12,7 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.models.routes.route_apis import ROUTE_APIS
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.core.kubernetes.objects import Object
 
@@ -28,13 +28,13 @@ _DESTINATION = re.compile(
 """Matches the fields in or below which a name means a Service. Operators give other objects the same name."""
 
 
-def in_namespace(cluster: Cluster, namespace: str) -> Iterator[Object]:
+def in_namespace(cluster: ConnectedCluster, namespace: str) -> Iterator[Object]:
     """Yields the Ingresses, and the routes of the supported APIs."""
     for kind in filter(_is_supported, cluster.kinds):
         yield from cluster.snapshot.current(kind.api_version, kind.kind, namespace)
 
 
-def leading_to(cluster: Cluster, services: Sequence[Object]) -> Iterator[ObjectRef]:
+def leading_to(cluster: ConnectedCluster, services: Sequence[Object]) -> Iterator[ObjectRef]:
     """Yields the objects of any kind that may route to one of the Services.
 
     Raises `Inconclusive` if a kind cannot be listed.

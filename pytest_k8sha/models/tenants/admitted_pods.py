@@ -13,7 +13,7 @@ from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.objects import labels_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 _MAX_EXAMPLES = 5
@@ -28,7 +28,7 @@ class Fields:
 
 
 def find(
-    cluster: Cluster, namespace: str, default: Fields, build: Callable[[Fields], Object]
+    cluster: ConnectedCluster, namespace: str, default: Fields, build: Callable[[Fields], Object]
 ) -> Fields:
     """Returns labels and an image that the admission policies of a namespace accept in a dry run.
 

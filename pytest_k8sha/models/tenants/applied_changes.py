@@ -13,7 +13,7 @@ from pytest_k8sha.core.model import LABEL_RUN
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.core.kubernetes.objects import Object
 
@@ -24,7 +24,9 @@ DELETION = 60.0
 class AppliedChange:
     """Remembers an object, or that it does not exist. Create it before the object is applied."""
 
-    def __init__(self, cluster: Cluster, resource: Resource, name: str, namespace: str) -> None:
+    def __init__(
+        self, cluster: ConnectedCluster, resource: Resource, name: str, namespace: str
+    ) -> None:
         self._cluster = cluster
         self._resource = resource
         self._name = name

@@ -10,7 +10,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.models.tenants.credentials import whoami
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.kubeconfig import Context
     from pytest_k8sha.models.tenants.tenant import Persona
@@ -21,12 +21,12 @@ RETRY_TIMEOUT = 10.0
 _CA = ("certificate-authority-data", "certificate-authority")
 
 
-def by_impersonation(cluster: Cluster, persona: Persona) -> Client:
+def by_impersonation(cluster: ConnectedCluster, persona: Persona) -> Client:
     """Returns the administrator's client, impersonating the persona."""
     return cluster.client.impersonate(persona.user, persona.groups)
 
 
-def by_kubeconfig(cluster: Cluster, path: str, context: str, persona: Persona) -> Client:
+def by_kubeconfig(cluster: ConnectedCluster, path: str, context: str, persona: Persona) -> Client:
     """Returns a client for a kubeconfig context, under the impact ceiling of ``cluster``. Raises `EnvironmentFailure`
     unless the context provably points to this cluster."""
     # Imported late, because every command that reads a fleet imports this module.
@@ -70,7 +70,7 @@ def problem(persona: Persona) -> str:
     return ""
 
 
-def _is_same_cluster(cluster: Cluster, chosen: Context, client: Client) -> bool:
+def _is_same_cluster(cluster: ConnectedCluster, chosen: Context, client: Client) -> bool:
     """Whether a persona's kubeconfig leads to the cluster of the administrator."""
     admin = kubeconfig.load(cluster.state.kubeconfig or None, cluster.state.context or None)
     if admin.server == chosen.server:

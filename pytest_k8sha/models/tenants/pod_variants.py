@@ -11,7 +11,7 @@ from pytest_k8sha.models.tenants import admitted_pods
 from pytest_k8sha.models.tenants.admitted_pods import Fields
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.models.tenants.tenant import Tenant
 
     Manifest = dict[str, Any]
@@ -43,7 +43,7 @@ def _fields(tenant: Tenant) -> Fields:
 
 
 @lru_cache(maxsize=4096)
-def _copied_fields(cluster: Cluster, namespace: str) -> Fields:
+def _copied_fields(cluster: ConnectedCluster, namespace: str) -> Fields:
     def build(fields: Fields) -> Manifest:
         containers = [{"name": "main", "image": fields.image, "securityContext": SAFE}]
         spec = {"automountServiceAccountToken": False, "containers": containers}

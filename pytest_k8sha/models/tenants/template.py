@@ -28,7 +28,7 @@ from pytest_k8sha.models.tenants import impersonation
 from pytest_k8sha.models.tenants.tenant import Persona, TenancyModel, Tenant
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 TENANT_FILE = "tenant.yaml"
@@ -109,7 +109,9 @@ def read(path: Path, values: dict[str, str]) -> TenantFile:
     return document.result(tenant_file)
 
 
-def describe(cluster: Cluster, order: TenantSpec, model: TenancyModel | None = None) -> Tenant:
+def describe(
+    cluster: ConnectedCluster, order: TenantSpec, model: TenancyModel | None = None
+) -> Tenant:
     """Returns the tenant that a rendered spec describes. Sends no request."""
     namespaces = tuple(order.namespaces or [order.name])
     personas = {
@@ -119,7 +121,7 @@ def describe(cluster: Cluster, order: TenantSpec, model: TenancyModel | None = N
 
 
 def persona(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     role: str,
     persona_order: PersonaSpec,
     namespace: str,
@@ -148,7 +150,9 @@ def persona(
     )
 
 
-def establish(cluster: Cluster, order: TenantSpec, model: TenancyModel | None = None) -> Tenant:
+def establish(
+    cluster: ConnectedCluster, order: TenantSpec, model: TenancyModel | None = None
+) -> Tenant:
     """Creates a tenant from its template, or uses the existing one, and returns it when pods can run.
 
     Raises `FileProblems`; `UsageError`, without changing anything, if a namespace exists and is not from this run; and
@@ -177,7 +181,7 @@ def establish(cluster: Cluster, order: TenantSpec, model: TenancyModel | None = 
     return tenant
 
 
-def await_quotas(cluster: Cluster, namespace: str) -> None:
+def await_quotas(cluster: ConnectedCluster, namespace: str) -> None:
     """Waits until the quotas of a namespace are enforced. The API server uses their status, and admits everything until
     the controller manager has written it."""
 
@@ -194,7 +198,7 @@ def await_quotas(cluster: Cluster, namespace: str) -> None:
     await_no_problem(problem, goal=goal, timeout=QUOTA_STATUS_TIMEOUT, interval=0.05)
 
 
-def make_namespaces(cluster: Cluster, spaces: Iterable[dict[str, Any]]) -> list[Object]:
+def make_namespaces(cluster: ConnectedCluster, spaces: Iterable[dict[str, Any]]) -> list[Object]:
     """Creates the missing namespaces with a request that cannot adopt one that another client has just created. Rolls
     back if one is rejected. A namespace from this run is applied again."""
     created: list[Object] = []
@@ -215,7 +219,7 @@ def make_namespaces(cluster: Cluster, spaces: Iterable[dict[str, Any]]) -> list[
     return created
 
 
-def refuse_foreign(cluster: Cluster, names: Iterable[str]) -> None:
+def refuse_foreign(cluster: ConnectedCluster, names: Iterable[str]) -> None:
     """Raises `UsageError` if one of these namespaces exists and this run did not create it."""
     namespaces = cluster.resource("v1", "Namespace")
     for name in dict.fromkeys(names):

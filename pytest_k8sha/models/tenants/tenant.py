@@ -23,7 +23,7 @@ from pytest_k8sha.models.tenants.promises import PROMISES
 if TYPE_CHECKING:
     from pydantic import BaseModel
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.clusters.spec import Expectations, TenantSpec
@@ -48,7 +48,7 @@ class Persona:
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: ConnectedCluster,
         role: str,
         *,
         user: str = "",
@@ -298,7 +298,7 @@ class Tenant:
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: ConnectedCluster,
         name: str,
         namespaces: tuple[str, ...],
         personas: Mapping[str, Persona],
@@ -501,7 +501,7 @@ class TenancyModel(Protocol):
         """Returns the requested tenants, with name, namespaces, personas and promises filled in. Raises `FileProblems`
         with every error in every file, and `UsageError` for an invalid spec."""
 
-    def create(self, cluster: Cluster, order: TenantSpec) -> Tenant:
+    def create(self, cluster: ConnectedCluster, order: TenantSpec) -> Tenant:
         """Creates the tenant with its namespaces and users, and returns when pods can run there. A model for existing
         tenants verifies that the tenant exists and that each persona can be used.
 
@@ -509,7 +509,7 @@ class TenancyModel(Protocol):
         cluster rejects a request; and `EnvironmentFailure` if it lacks a capability.
         """
 
-    def describe(self, cluster: Cluster, order: TenantSpec) -> Tenant:
+    def describe(self, cluster: ConnectedCluster, order: TenantSpec) -> Tenant:
         """Returns the tenant that a spec describes. Sends no request."""
 
     def delete(self, tenant: Tenant) -> None:

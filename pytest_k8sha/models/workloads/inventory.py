@@ -24,7 +24,7 @@ from pytest_k8sha.models.workloads.starting import YOUNG as YOUNG
 from pytest_k8sha.models.workloads.workload import KINDS as KINDS
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.verdicts.judge import Judge
 
 SYSTEM = frozenset({"kube-system", "kube-public", "kube-node-lease", "local-path-storage"})
@@ -35,7 +35,7 @@ SETTLE = 20.0
 """The maximum number of seconds to wait for new workloads, and for those that recover from a fault."""
 
 
-def read(cluster: Cluster, namespaces: Collection[str] = ()) -> Inventory:
+def read(cluster: ConnectedCluster, namespaces: Collection[str] = ()) -> Inventory:
     """Reads the workloads of the given namespaces, or of all but the system's, from the cluster's snapshot.
 
     Skips k8sha's own namespaces. Raises `UsageError` for a given namespace that does not exist.
@@ -46,7 +46,7 @@ def read(cluster: Cluster, namespaces: Collection[str] = ()) -> Inventory:
     )
 
 
-def _read(cluster: Cluster, chosen: frozenset[str]) -> Inventory:
+def _read(cluster: ConnectedCluster, chosen: frozenset[str]) -> Inventory:
     inventory = list_objects(cluster, chosen, KINDS)
     cluster.snapshot.list("v1", "Service")  # raises if it is refused: nearly every caller needs it
 
@@ -58,7 +58,9 @@ def _read(cluster: Cluster, chosen: frozenset[str]) -> Inventory:
     return with_owners(cluster, chosen, inventory)
 
 
-def list_objects(cluster: Cluster, chosen: frozenset[str], kinds: Iterable[str]) -> Inventory:
+def list_objects(
+    cluster: ConnectedCluster, chosen: frozenset[str], kinds: Iterable[str]
+) -> Inventory:
     """Returns an inventory whose only workloads are those of the given built-in kinds."""
     if chosen:
         _require_namespaces(cluster, chosen)
@@ -89,7 +91,9 @@ def list_objects(cluster: Cluster, chosen: frozenset[str], kinds: Iterable[str])
     )
 
 
-def with_owners(cluster: Cluster, chosen: frozenset[str], inventory: Inventory) -> Inventory:
+def with_owners(
+    cluster: ConnectedCluster, chosen: frozenset[str], inventory: Inventory
+) -> Inventory:
     """Returns the inventory with a workload for each other owner of pods."""
     scale_of = partial(_scale, cluster, {})
     is_selected = partial(_is_selected, chosen)
@@ -100,7 +104,7 @@ def _is_selected(chosen: frozenset[str], obj: Object) -> bool:
     return is_judged(obj["metadata"]["namespace"], chosen)
 
 
-def _require_namespaces(cluster: Cluster, chosen: frozenset[str]) -> None:
+def _require_namespaces(cluster: ConnectedCluster, chosen: frozenset[str]) -> None:
     existing = {obj["metadata"]["name"] for obj in cluster.snapshot.list("v1", "Namespace")}
     missing = sorted(chosen - existing)
     if missing:
@@ -111,7 +115,7 @@ def _require_namespaces(cluster: Cluster, chosen: frozenset[str]) -> None:
         )
 
 
-def _scale(cluster: Cluster, paths: dict[str, str], obj: Object) -> tuple[int, str] | None:
+def _scale(cluster: ConnectedCluster, paths: dict[str, str], obj: Object) -> tuple[int, str] | None:
     """The replica count of an object and its field, by the ``specReplicasPath`` of its CustomResourceDefinition, or
     else from its scale subresource. None if neither can be read. ``paths`` is a cache by kind."""
     kind = cluster.client.discovery.find(obj["apiVersion"], obj["kind"])
@@ -136,7 +140,7 @@ def _scale(cluster: Cluster, paths: dict[str, str], obj: Object) -> tuple[int, s
     return (int(value_at(scale, "spec.replicas") or 0), "the replica count")
 
 
-def _replicas_path(cluster: Cluster, name: str, version: str) -> str:
+def _replicas_path(cluster: ConnectedCluster, name: str, version: str) -> str:
     """Returns the ``specReplicasPath`` of a CustomResourceDefinition; empty if it is unknown."""
     url = f"/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{name}"
     for served in value_at(_optional(cluster, url), "spec.versions") or []:
@@ -146,7 +150,7 @@ def _replicas_path(cluster: Cluster, name: str, version: str) -> str:
     return ""
 
 
-def _optional(cluster: Cluster, path: str) -> Any:
+def _optional(cluster: ConnectedCluster, path: str) -> Any:
     """Returns an object, or None if the API server does not return it. Its pods are then counted, as findings state."""
 
     def get() -> Any:
@@ -172,7 +176,7 @@ class _Forbidden:
 
 
 def _visible(
-    cluster: Cluster, api_version: str, kind: str, keep: Callable[[Object], bool]
+    cluster: ConnectedCluster, api_version: str, kind: str, keep: Callable[[Object], bool]
 ) -> list[Object]:
     """Lists the objects that ``keep`` accepts. Returns a `_Forbidden` if the user may not list the kind."""
     try:
@@ -238,7 +242,7 @@ def _selecting(inventory: Inventory, workloads: Iterable[Workload]) -> set[int]:
 
 
 def settled(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     namespaces: Collection[str] = (),
     *,
     ignore: Collection[str] = (),
@@ -280,7 +284,7 @@ def settled(
 
 
 def current(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     namespaces: Collection[str],
     waited: MutableMapping[str, int],
     were_ready: MutableMapping[str, set[str]] | None = None,
@@ -302,7 +306,7 @@ def current(
 
 
 def recovered(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     namespaces: Collection[str],
     were_ready: MutableMapping[str, set[str]],
     *,

@@ -26,7 +26,7 @@ from pytest_k8sha.models.workloads.unread_kinds import (
 from pytest_k8sha.models.workloads.workload import KINDS
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.workloads.model import Inventory
@@ -41,7 +41,7 @@ _API_VERSIONS = {
 """The kinds from which the workloads and their replicas are determined."""
 
 
-def read(cluster: Cluster, namespaces: Collection[str], judge: Judge | None) -> Inventory:
+def read(cluster: ConnectedCluster, namespaces: Collection[str], judge: Judge | None) -> Inventory:
     """Like `inventory.read`. Without a judge to learn what is missing, it is the same."""
     if judge is None or not refusals(cluster):
         return inventories.read(cluster, namespaces)
@@ -56,12 +56,12 @@ def read(cluster: Cluster, namespaces: Collection[str], judge: Judge | None) -> 
     return replace(shared, workloads=PartialWorkloads(shared.workloads, unread), unread=unread)
 
 
-def refusals(cluster: Cluster) -> dict[str, ApiError]:
+def refusals(cluster: ConnectedCluster) -> dict[str, ApiError]:
     """Returns the refusal for each of the kinds that determine the workloads, if the user may not list it."""
     return cluster.snapshot.derived(__name__, lambda: dict(_refused_lists(cluster)))
 
 
-def _refused_lists(cluster: Cluster) -> Iterator[tuple[str, ApiError]]:
+def _refused_lists(cluster: ConnectedCluster) -> Iterator[tuple[str, ApiError]]:
     for kind, api_version in _API_VERSIONS.items():
         try:
             cluster.snapshot.list(api_version, kind)
@@ -71,7 +71,7 @@ def _refused_lists(cluster: Cluster) -> Iterator[tuple[str, ApiError]]:
             yield kind, error
 
 
-def _read(cluster: Cluster, chosen: frozenset[str]) -> Inventory:
+def _read(cluster: ConnectedCluster, chosen: frozenset[str]) -> Inventory:
     refused = dict(refusals(cluster))
     inventory = inventories.list_objects(cluster, chosen, [k for k in KINDS if k not in refused])
 

@@ -12,14 +12,14 @@ from pytest_k8sha.core.kubernetes.timestamps import parse_timestamp
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 START = 60.0
 """Seconds after its creation in which a Deployment is still starting."""
 
 
-def ready_replicas(cluster: Cluster, deployment: Object) -> int:
+def ready_replicas(cluster: ConnectedCluster, deployment: Object) -> int:
     """Returns the number of ready replicas of a Deployment.
 
     Waits for the pods of a new Deployment, since a run may directly follow an installation.

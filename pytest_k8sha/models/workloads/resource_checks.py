@@ -20,11 +20,11 @@ from pytest_k8sha.core.text import plural_of
 from pytest_k8sha.models.workloads.results import require
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
 
-    FixBuilder = Callable[[Cluster, Object, "Problem"], Fix | None]
+    FixBuilder = Callable[[ConnectedCluster, Object, "Problem"], Fix | None]
     """Returns the fix for a problem if that depends on other objects, such as the nodes; None if no fix is safe."""
 
 ATTRIBUTE = "__k8sha_resource_rule__"
@@ -224,7 +224,9 @@ def resource_check(
     fix: FixBuilder | None = None,
     causes: Sequence[Cause] = (),
     reads: Sequence[str] = (),
-) -> Callable[[Callable[[Object], Iterable[str] | None]], Callable[[Cluster, Judge], None]]:
+) -> Callable[
+    [Callable[[Object], Iterable[str] | None]], Callable[[ConnectedCluster, Judge], None]
+]:
     """Turns a function that yields each `Problem` of a custom resource into a read-only check.
 
     On a cluster, the check evaluates the objects of the kind in the namespaces of ``--k8sha-namespace``, or in all if
@@ -260,10 +262,10 @@ def resource_check(
 
     def decorate(
         function: Callable[[Object], Iterable[str] | None],
-    ) -> Callable[[Cluster, Judge], None]:
+    ) -> Callable[[ConnectedCluster, Judge], None]:
         resource_rule = ResourceRule(api_version, kind, function, rule)
 
-        def run(cluster: Cluster, judge: Judge, request: Any = None) -> None:
+        def run(cluster: ConnectedCluster, judge: Judge, request: Any = None) -> None:
             objects = cluster.resource(api_version, kind).list()
             namespaces = selected_namespaces(request) if request else []
             # A cluster-scoped object has no namespace, and is always evaluated.

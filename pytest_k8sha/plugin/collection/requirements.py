@@ -11,7 +11,7 @@ from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.reason_code import MissingPrerequisite, ReasonCode
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.plugin.item_state import Needs
     from pytest_k8sha.plugin.session import Session
 

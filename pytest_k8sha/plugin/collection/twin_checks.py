@@ -18,7 +18,7 @@ from pytest_k8sha.plugin.item_state import Case, case_of
 from pytest_k8sha.plugin.twins import allowed_checks
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.plugin.session import Session
     from pytest_k8sha.plugin.twins.evaluation import Evaluation

@@ -19,7 +19,7 @@ from pytest_k8sha.plugin.item_state import judge_of
 if TYPE_CHECKING:
     import pytest
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.backups.namespaces.method import SavedNamespace
     from pytest_k8sha.plugin.session import Session

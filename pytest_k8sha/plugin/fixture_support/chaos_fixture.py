@@ -35,7 +35,7 @@ from pytest_k8sha.plugin.fixture_support.chaos_arguments import Wanted
 from pytest_k8sha.plugin.item_state import case_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.methods.resilience_verbs import TrafficStats
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.faults.engines.registry import Engines

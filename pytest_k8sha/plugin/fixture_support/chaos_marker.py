@@ -19,7 +19,7 @@ from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.plugin.item_state import case_of, has_chaos_marker, judge_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.plugin.fixture_support.chaos_fixture import Chaos
     from pytest_k8sha.plugin.session import Session
 

@@ -10,7 +10,7 @@ from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.kubernetes.objects import name_of, namespace_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.plugin.session import Session
 

@@ -36,7 +36,7 @@ from pytest_k8sha.plugin.twins.allowed_checks import REHEARSALS
 if TYPE_CHECKING:
     import pytest
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.plugin.session import Session
 

@@ -11,7 +11,7 @@ from pytest_k8sha.plugin.item_state import case_of, is_search
 if TYPE_CHECKING:
     import pytest
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
 
 
 def begin(item: pytest.Item) -> None:
@@ -23,8 +23,8 @@ def begin(item: pytest.Item) -> None:
 
 def _clusters_of(item: pytest.Item) -> list[Cluster]:
     """Returns the clusters of the fixtures that are set up by now."""
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.fleet import Fleet
+    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.api.fleet import Fleet
 
     clusters: list[Cluster] = []
     fixtures = getattr(item, "funcargs", None) or {}

@@ -21,7 +21,7 @@ from pytest_k8sha.core.errors import (
 from pytest_k8sha.plugin.item_state import judge_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.methods.reach_spec import ReachSpec
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks

@@ -15,7 +15,7 @@ from pytest_k8sha.plugin.fixture_support import inline_checks, test_namespaces
 if TYPE_CHECKING:
     import pytest
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.plugin.session import Session
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks

@@ -29,7 +29,7 @@ from pytest_k8sha.plugin.fixture_support import chaos_marker
 from pytest_k8sha.plugin.item_state import case_of, judge_of, needs_of, uses_chaos
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.dependencies.edges import Edge
     from pytest_k8sha.clusters.methods.write_verbs import Writes, WritesSpec
     from pytest_k8sha.core.kubernetes.objects import Object

@@ -13,7 +13,7 @@ from pytest_k8sha.models.tenants.applied_changes import AppliedChange
 from pytest_k8sha.plugin.item_state import case_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.plugin.session import Session
 

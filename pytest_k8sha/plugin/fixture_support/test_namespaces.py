@@ -21,7 +21,7 @@ from pytest_k8sha.plugin.fixture_support.running_test import ClusterInTest
 from pytest_k8sha.plugin.item_state import case_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.traffic.service_address import ServiceAddress
     from pytest_k8sha.experiments.traffic.traffic import Traffic

@@ -19,7 +19,7 @@ from pytest_k8sha.results.ownership.selection import Selection
 from pytest_k8sha.results.ownership.team_scope import Scope
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.dependencies.edges import Edge
     from pytest_k8sha.plugin.session import Session
 

@@ -19,7 +19,7 @@ from pytest_k8sha.models.workloads import managers, remedies
 from pytest_k8sha.models.workloads.namespaces import is_managed
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.catalogue.declaration import CheckSpec
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.kubernetes.objects import Object

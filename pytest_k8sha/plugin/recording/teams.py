@@ -14,8 +14,8 @@ from pytest_k8sha.plugin.item_state import ROOT, case_of
 from pytest_k8sha.plugin.readiness import Readiness
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.fleet import Fleet
+    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.api.fleet import Fleet
     from pytest_k8sha.clusters.spec import TenantSpec
     from pytest_k8sha.models.tenants.discovery.team_labels import Teams
     from pytest_k8sha.plugin.session import Session

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.model import nonce
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.plugin.session import Session
 
 

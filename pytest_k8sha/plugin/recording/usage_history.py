@@ -14,7 +14,7 @@ from pytest_k8sha.core.safety import hash_chain, record_line
 from pytest_k8sha.models.usage.history import TABLE, UsageHistory
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.plugin.session import Session
 
 _MARKS = (f'"{TABLE}"'.encode(), b'"kind":"cluster"')

@@ -14,7 +14,7 @@ from pytest_k8sha.models.rbac.rbac_rules import API_VERSION, FOR_USERS
 from pytest_k8sha.plugin.twins.evaluation import THE_COPY, Evaluation
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.model import ObjectRef
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.tenant import Tenant

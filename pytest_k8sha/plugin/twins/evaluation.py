@@ -26,7 +26,7 @@ from pytest_k8sha.plugin.twins.request_log import RequestLog, Write
 from pytest_k8sha.plugin.twins.source_admission import SourceAdmission
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
 
 THE_COPY = ObjectRef.for_name("the copy")

@@ -13,7 +13,7 @@ from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.models.admission.admission_requests import Request
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.plugin.twins.request_log import Write
 

@@ -25,7 +25,7 @@ from pytest_k8sha.systems.cilium import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.fleet import Fleet
+    from pytest_k8sha.api.fleet import Fleet
     from pytest_k8sha.experiments.federation.plan import Plan
     from pytest_k8sha.extension import Cluster, Judge
 

@@ -28,7 +28,7 @@ from pytest_k8sha.whatif.change.pruning import Pruning
 from pytest_k8sha.whatif.change.states import Rehearsal, State
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.fix import Change, Fix

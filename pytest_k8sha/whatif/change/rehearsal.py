@@ -8,7 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.clusters.providers.twin import changeable, definitions, policies, provider, reader
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS

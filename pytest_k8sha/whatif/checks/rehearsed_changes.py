@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from contextlib import ExitStack
     from pathlib import Path
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.whatif.change.states import Rehearsal

@@ -21,7 +21,7 @@ from pytest_k8sha.whatif.unread_resources import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.whatif.outcomes import Scenario
     from pytest_k8sha.whatif.selection import WhatIf
     from pytest_k8sha.whatif.sweep import Sweep

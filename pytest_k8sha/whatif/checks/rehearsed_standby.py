@@ -22,7 +22,7 @@ from pytest_k8sha.models.workloads import inventory
 from pytest_k8sha.models.workloads.controls import REDUNDANCY
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.workloads.model import Inventory

@@ -25,7 +25,7 @@ from pytest_k8sha.whatif.outages.registries import Registries
 from pytest_k8sha.whatif.unread_resources import NEW_PODS, WORKLOADS, withhold_passes
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.whatif.sweep import Sweep

@@ -16,7 +16,7 @@ from pytest_k8sha.whatif.upgrade import node_labels, skew, versions, volume_type
 from pytest_k8sha.whatif.upgrade.plan import Upgrade
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.whatif.selection import WhatIf

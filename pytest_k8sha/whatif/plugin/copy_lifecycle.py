@@ -19,7 +19,7 @@ from pytest_k8sha.whatif.selection import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.plugin.session import Session
 
 _SELECTED_SCENARIOS = "AVL-WIF-004"

@@ -18,7 +18,7 @@ from pytest_k8sha.plugin.item_state import Case, case_of
 from pytest_k8sha.whatif.selection import DEFAULT_REHEARSALS, DRY_RUN_CHECKS
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.plugin.session import Session
     from pytest_k8sha.plugin.twins.dry_run_evaluation import DryRunEvaluation
 

@@ -40,7 +40,7 @@ from pytest_k8sha.whatif.plugin.patch_verdict import Recheck, describe_effect, j
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.fix import Fix
     from pytest_k8sha.plugin.session import Session
     from pytest_k8sha.results.model import ReportModel

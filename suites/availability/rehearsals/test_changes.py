@@ -12,7 +12,7 @@ from pytest_k8sha.core.catalogue.declaration import include
 from pytest_k8sha.whatif.checks import rehearsed_changes
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.plugin.session import Session
     from pytest_k8sha.whatif.change.states import Rehearsal
     from pytest_k8sha.whatif.selection import WhatIf

@@ -12,8 +12,8 @@ from pytest_k8sha.charts.real_pods import checks as real_pods
 from pytest_k8sha.core.catalogue.declaration import include
 
 if TYPE_CHECKING:
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.charts.history import History
-    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.plugin.session import Session
 
 

@@ -10,10 +10,10 @@ from types import SimpleNamespace
 import pytest
 
 from pytest_k8sha import apiread, apiwrite, availability
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.availability.control_plane import leader_election
 from pytest_k8sha.checks.availability.disruptions import eviction, pod_rescheduling
 from pytest_k8sha.checks.availability.workloads.pod_placement import spread
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import kubeconfig, manifests
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import (

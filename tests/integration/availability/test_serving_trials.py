@@ -7,10 +7,10 @@ from types import SimpleNamespace
 
 import pytest
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.availability.broken_workloads import BrokenWorkloads, failure_of
 from pytest_k8sha.checks.availability.disruptions import draining, pod_loss, replica_loss, rollouts
 from pytest_k8sha.checks.availability.disruptions.power_loss import CHOOSERS, PowerLosses
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.model import Run, Verdict
 from pytest_k8sha.core.runtime.processes import ProcessId

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING
 import pytest
 import yaml
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks import mutants
 from pytest_k8sha.checks.availability.control_plane.virtual_address import BalancerHosts
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core.model import Run
 from pytest_k8sha.core.runtime import processes

@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from pytest_k8sha import availability
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.availability.control_plane import (
     control_plane_loss,
     control_plane_thresholds,
 )
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.model import Run, Verdict
 from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.safety.journal import Journal

@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters.kube.discovery import Discovery
 from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.clusters.kube.watch import SILENCE, watch

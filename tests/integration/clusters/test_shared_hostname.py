@@ -9,8 +9,8 @@ import pytest
 import yaml
 
 from pytest_k8sha import results as reports
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.availability.control_plane import api_servers, leader_election
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import bundled

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.core.errors import ImpactRefused
 from pytest_k8sha.core.model import Impact, Run, nonce
 from pytest_k8sha.core.safety.hash_chain import read

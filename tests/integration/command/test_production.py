@@ -12,8 +12,8 @@ import yaml
 from click.testing import CliRunner
 
 from pytest_k8sha import results as reports
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.model import LABEL_OWNER, LABEL_RUN, Run
 from pytest_k8sha.core.runtime.processes import ProcessId

@@ -13,10 +13,10 @@ from typing import Any
 import pytest
 import yaml
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks import mutants
 from pytest_k8sha.checks.undo_handlers import WAYS
 from pytest_k8sha.clusters.cleanup.recover import recover
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.identity import DuplicateCluster
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.provisioner import ClusterProvisioner

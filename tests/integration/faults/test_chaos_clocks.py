@@ -13,7 +13,7 @@ from typing import Any
 import psutil
 import pytest
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Run, nonce

@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.availability.disruptions.node_loss import OUT_OF_SERVICE
 from pytest_k8sha.checks.availability.disruptions.rollouts import STAMP
 from pytest_k8sha.checks.undo_handlers import WAYS
 from pytest_k8sha.clusters.cleanup import recover
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.control import Control
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.core.model import Run
@@ -36,7 +36,7 @@ import sys
 from pytest_k8sha.experiments.faults.engines.registry import engine_for
 from pytest_k8sha.experiments.faults.experiment import Experiment
 from pytest_k8sha.experiments.faults.spec import experiment_spec
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters.run import RunFolder
 from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.clusters.providers.registry import Registry

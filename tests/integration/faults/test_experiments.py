@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from pytest_k8sha import availability
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.availability.control_plane import (
     control_plane_loss,
     control_plane_thresholds,
     leader_election,
 )
 from pytest_k8sha.clusters.cleanup import undo
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube.etcd import Etcd
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import (

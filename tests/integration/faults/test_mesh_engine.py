@@ -4,7 +4,7 @@ import dataclasses
 
 import pytest
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.core.model import Impact, nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.faults.chaos_mesh import build

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.core.errors import ApiError, Inconclusive
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually

@@ -11,7 +11,7 @@ from typing import Any
 
 import yaml
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters.providers.local import ports
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.network import http_request

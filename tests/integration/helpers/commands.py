@@ -13,7 +13,7 @@ from typing import Any
 
 import psutil
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters.providers.base import STATE_FILE, ClusterState
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core.model import LABEL_RUN, Impact, Run

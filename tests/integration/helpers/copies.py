@@ -6,7 +6,7 @@ import base64
 from functools import partial
 from pathlib import Path
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.core.model import Run
 from pytest_k8sha.core.wait import eventually

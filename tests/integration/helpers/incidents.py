@@ -15,7 +15,7 @@ from itertools import count
 import yaml
 from pydantic import BaseModel
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters.providers.local import nodes as local_nodes
 from pytest_k8sha.clusters.providers.local.options import LocalOptions
 from pytest_k8sha.core import clock

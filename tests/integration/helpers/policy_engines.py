@@ -15,7 +15,7 @@ import psutil
 import pytest
 import yaml
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.certs import Authority, write
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.runtime import descriptors, processes

@@ -10,8 +10,8 @@ import yaml
 from click.testing import CliRunner
 
 from pytest_k8sha import results as reports
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.wait import eventually

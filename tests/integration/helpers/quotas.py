@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.core.wait import eventually
 
 FULL = "full"

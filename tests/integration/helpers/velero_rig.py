@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.catalogue.declaration import Catalogue
 from pytest_k8sha.core.errors import K8shaError

@@ -11,7 +11,7 @@ from pytest_k8sha.core.wait import eventually
 from tests.integration.helpers.commands import Home
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.runtime.processes import Completed
 
 ZONES = "AVL-WIF-001"

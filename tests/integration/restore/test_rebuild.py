@@ -5,10 +5,10 @@ from dataclasses import replace
 import pytest
 from click.testing import CliRunner
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks import mutants
 from pytest_k8sha.checks.restore.rebuild.checks import check_recovery, check_recreation
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.model import Impact, Run, Verdict

@@ -12,9 +12,9 @@ from types import SimpleNamespace
 
 import pytest
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.mutants import Spoil
 from pytest_k8sha.clusters.cleanup.recover import recover
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import etcd as kube_etcd
 from pytest_k8sha.clusters.kube.etcd import KeyValue
 from pytest_k8sha.clusters.providers.local import sealing

@@ -10,9 +10,9 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.cleanup.sweep import Sweep
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated

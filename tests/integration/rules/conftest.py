@@ -12,7 +12,7 @@ from random import Random
 
 import pytest
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.commands import PROGRAMS
 from pytest_k8sha.clusters.providers.local.programs import Finder
 from pytest_k8sha.core.clock import epoch

@@ -29,7 +29,7 @@ from tests.integration.helpers.statuses import kept
 from tests.third_party import data
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.registry import System
     from tests.integration.setups.helpers.lab import Lab
 

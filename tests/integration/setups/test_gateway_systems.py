@@ -26,7 +26,7 @@ from tests.integration.helpers.statuses import kept
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from tests.integration.setups.helpers.lab import Lab
 
 import json

@@ -19,7 +19,7 @@ from tests import detection
 from tests.integration.helpers.statuses import kept
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.registry import System
     from tests.integration.setups.helpers.lab import Lab
 

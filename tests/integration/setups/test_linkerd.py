@@ -17,7 +17,7 @@ from pytest_k8sha.systems.linkerd.service_meshes import Linkerd
 from tests.integration.helpers.statuses import kept
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from tests.integration.setups.helpers.lab import Lab
 
 GOOD = Mutant(title="the good set-up", checks=["AVL-ALL-000"], name="good")

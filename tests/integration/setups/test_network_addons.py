@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from pytest_k8sha.api.cluster import Cluster
+from pytest_k8sha.api.fleet import Fleet
 from pytest_k8sha.checks import mutants
-from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.fleet import Fleet
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core.finding import Finding

@@ -14,7 +14,7 @@ from pytest_k8sha.systems import prometheus, thanos
 from tests.unit.systems.prometheus.linting import codes, custom, rule_object
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.registry import System
     from tests.integration.setups.helpers.lab import Lab
 

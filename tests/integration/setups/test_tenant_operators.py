@@ -28,7 +28,7 @@ from tests.unit.lint.tenant_cases import GOOD as LINTED
 from tests.unit.lint.tenant_cases import MISTAKES
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.registry import System
     from tests.integration.setups.helpers.lab import Lab
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks import mutants
 from pytest_k8sha.checks.availability.unhealthy_objects import check_events, check_status
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core.model import LABEL_RUN, Run
 from pytest_k8sha.core.verdicts.judge import Judge

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha import results as reports
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks import mutants
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.twin import snapshot_file
 from pytest_k8sha.clusters.usage import model
 from pytest_k8sha.clusters.usage.options import MonitoringOptions

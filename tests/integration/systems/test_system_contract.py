@@ -19,11 +19,11 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks import mutants
 from pytest_k8sha.checks.availability.stateful.storage import StorageHealthRule
 from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core import clock

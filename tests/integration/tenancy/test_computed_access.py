@@ -10,9 +10,9 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from random import Random
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.tenancy.forbidden_requests import Attempt, computed_denial
 from pytest_k8sha.checks.tenancy.rbac import access_matrix
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.clock import epoch
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import Impact, Run

@@ -19,9 +19,9 @@ import pytest
 import urllib3
 import yaml
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.tenancy.guest_clusters import guest_api
 from pytest_k8sha.checks.tenancy.provisioning import lifecycle
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.catalogue.declaration import Catalogue
 from pytest_k8sha.core.clock import epoch

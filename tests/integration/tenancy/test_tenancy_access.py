@@ -6,6 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.tenancy.admission import podsecurity_labels
 from pytest_k8sha.checks.tenancy.fair_share import quota
 from pytest_k8sha.checks.tenancy.provisioning import leftovers, lifecycle
@@ -17,7 +18,6 @@ from pytest_k8sha.checks.tenancy.rbac import (
     visibility,
 )
 from pytest_k8sha.checks.tenancy.takeover import hijacking
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube.client import TIMEOUT
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.clusters.spec import TenantSpec

@@ -9,8 +9,8 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core.clock import epoch
 from pytest_k8sha.core.model import Run, nonce

@@ -14,10 +14,10 @@ import yaml
 from click.testing import CliRunner
 
 from pytest_k8sha import results as reports
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks import mutants
 from pytest_k8sha.checks.availability.restarts import checks as restarts
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube.listing.data_keys import list_keys
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.patches import merge

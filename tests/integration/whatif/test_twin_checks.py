@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import LABEL_OWNER, LABEL_RUN, Run, nonce

@@ -6,7 +6,7 @@ import json
 from collections.abc import Iterator
 from random import Random
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import nonce

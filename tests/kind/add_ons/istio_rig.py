@@ -11,9 +11,9 @@ from typing import Any
 
 import yaml
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters import helper_pods
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.clusters.providers.local.certs import Authority

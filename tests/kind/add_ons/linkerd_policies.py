@@ -10,8 +10,8 @@ from typing import Any
 
 import yaml
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters import helper_pods
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.objects import Object, name_of, value_at

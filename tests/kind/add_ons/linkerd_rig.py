@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 import yaml
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters import helper_pods
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.clusters.providers.local.certs import Authority
 from pytest_k8sha.core import yaml_io

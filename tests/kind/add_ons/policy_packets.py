@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from types import SimpleNamespace
 from typing import Any
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.wait import eventually

@@ -8,10 +8,10 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.availability.networking import mesh_traffic
 from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.checks.tenancy.network_isolation import mesh_access
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of
 from pytest_k8sha.core.verdicts.judge import Judge

@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.clusters.providers.kind.options import KindOptions
 from pytest_k8sha.core.kubernetes.pod_status import is_serving

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks import mutants
 from pytest_k8sha.checks.availability.networking import network_replica_loss
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.experiments.faults.stopped_containers import SUFFIX

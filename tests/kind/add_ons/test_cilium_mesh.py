@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.fleet import Fleet
+from pytest_k8sha.api.fleet import Fleet
 from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.errors import ApiError

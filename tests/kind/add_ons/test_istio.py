@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
+from pytest_k8sha.api.fleet import Fleet
 from pytest_k8sha.checks import mutants
 from pytest_k8sha.checks.failover import mesh_failover
 from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.clusters.fleet import Fleet
 from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.systems.istio import SYSTEM
 from tests.kind import kind_clusters

@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 import yaml
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks import mutants
 from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.core.errors import ApiError, Inconclusive
 from pytest_k8sha.core.kubernetes.objects import Object, name_of

@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 import yaml
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks import mutants
 from pytest_k8sha.checks.failover import service_dns, service_reachability
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Verdict

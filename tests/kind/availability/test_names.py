@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks import mutants
 from pytest_k8sha.checks.availability.networking import cluster_dns
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.verdicts.judge import Judge

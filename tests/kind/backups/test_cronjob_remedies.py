@@ -14,8 +14,8 @@ from typing import Any
 import pytest
 import yaml
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.restore.coverage.checks import check_coverage
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.finding import Finding

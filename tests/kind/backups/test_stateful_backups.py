@@ -12,11 +12,11 @@ from pathlib import Path
 
 import pytest
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks import mutants
 from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.checks.restore import backup_cronjobs
 from pytest_k8sha.checks.restore.databases import dumps
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.conditions import finished_condition

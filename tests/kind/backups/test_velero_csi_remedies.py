@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 import yaml
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.restore.coverage.checks import check_coverage
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core.finding import Finding

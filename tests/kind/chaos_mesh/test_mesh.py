@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.core.errors import FileProblems, Inconclusive
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.wait import eventually

@@ -45,7 +45,7 @@ import json, sys
 from pathlib import Path
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.core.errors import K8shaError
-from pytest_k8sha.clusters.fleet import Fleet
+from pytest_k8sha.api.fleet import Fleet
 from pytest_k8sha.clusters.provisioner import ClusterProvisioner
 from pytest_k8sha.clusters.run import RunFolder
 from pytest_k8sha.clusters.spec import from_options

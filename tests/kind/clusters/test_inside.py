@@ -11,7 +11,7 @@ import pytest
 
 from benchmarks.outages import Truth
 from pytest_k8sha import availability, inside
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict

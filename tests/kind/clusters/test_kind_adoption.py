@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.core.errors import ImpactRefused, NotEvaluated, UsageError
 from pytest_k8sha.core.model import Impact

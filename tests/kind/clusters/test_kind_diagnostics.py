@@ -12,7 +12,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.models.diagnosis.failure_state import diagnostics
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from tests.kind.kind_clusters import Images
 
 SAYING = """

@@ -6,7 +6,7 @@ from hashlib import sha256
 
 import pytest
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters.kube.streaming.execute import ExecResult, execute
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, TransportError

@@ -6,7 +6,7 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.probes.interval import Interval

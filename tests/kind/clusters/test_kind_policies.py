@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.core.wait import eventually
 from tests.kind import kind_clusters

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ProgramFailed, WaitFailed, WaitTimeout

@@ -12,13 +12,13 @@ from pathlib import Path
 
 import pytest
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.availability.stateful import (
     database_leader_loss,
     database_replicas,
     database_replication,
 )
 from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError

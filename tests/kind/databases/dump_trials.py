@@ -16,9 +16,9 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Any
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.restore import backup_cronjobs
 from pytest_k8sha.checks.restore.databases import stored_dumps
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.conditions import finished_condition
 from pytest_k8sha.core.kubernetes.objects import Object

@@ -10,9 +10,9 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks import mutants
 from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.systems import mongodb

@@ -10,12 +10,12 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks import mutants
 from pytest_k8sha.checks.availability.stateful import database_leader_loss
 from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.checks.restore.coverage.checks import check_coverage
 from pytest_k8sha.checks.restore.coverage.recovery_points import TABLE as RECOVERY_POINTS
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.objects import labels_of

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.core.settings import bundled
 from tests.integration.helpers.commands import Home
 from tests.kind.kind_clusters import Images

@@ -13,9 +13,9 @@ from pathlib import Path
 
 import pytest
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks import mutants
 from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.clusters.providers.kind.partitions import CHAIN
 from pytest_k8sha.core.runtime import processes

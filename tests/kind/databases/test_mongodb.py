@@ -12,9 +12,9 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.availability.stateful import database_replication
 from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.core import clock

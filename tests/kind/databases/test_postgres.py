@@ -10,11 +10,11 @@ from functools import partial
 
 import pytest
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks import undo_handlers
 from pytest_k8sha.checks.availability.stateful import database_replication
 from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.checks.restore.databases.dump_restore import DumpRestore
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import nonce

@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks import mutants, undo_handlers
 from pytest_k8sha.checks.availability.stateful import database_replication
 from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.certs import Authority
 from pytest_k8sha.core import clock

@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks import mutants
 from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.checks.tenancy.admission import placement
@@ -24,7 +25,6 @@ from pytest_k8sha.checks.tenancy.pod_isolation import (
     token,
     volumes,
 )
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.core.catalogue.declaration import Catalogue
 from pytest_k8sha.core.errors import K8shaError, NotEvaluated

@@ -7,7 +7,7 @@ import dataclasses
 
 import pytest
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.experiments.connections.probing.probe_pods import Site, prepare
 from tests.kind.kind_clusters import Images

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 import pytest
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.tenancy.network_isolation.cases import PolicyTestBed
 from pytest_k8sha.checks.tenancy.network_isolation.convergence import stopwatch
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.experiments.connections.probing.agnhost import Agent
 from pytest_k8sha.experiments.connections.probing.probe_pods import CONTROL

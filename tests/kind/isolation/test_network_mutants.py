@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks import mutants
 from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.checks.tenancy.network_isolation.network import CHECKS
@@ -18,7 +19,6 @@ from pytest_k8sha.checks.tenancy.network_isolation.pod_startup_window import (
 )
 from pytest_k8sha.checks.tenancy.network_isolation.survey import METADATA, ROUTES, clear, survey
 from pytest_k8sha.checks.tenancy.network_isolation.timing import judge_times
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core import clock

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 import yaml
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks import mutants
 from pytest_k8sha.checks.tenancy.network_isolation.probed_connections import judge_probed
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.clock import epoch
 from pytest_k8sha.core.errors import ImpactRefused, NotEvaluated

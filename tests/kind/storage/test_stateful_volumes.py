@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 import pytest
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks import mutants
 from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.checks.restore import volumes
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.settings import bundled

@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 import yaml
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks import mutants
 from pytest_k8sha.checks.availability.stateful import volume_node_loss
 from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.core.errors import NotEvaluated

@@ -10,8 +10,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters import capabilities
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube.client import Client
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError

@@ -10,12 +10,13 @@ from types import SimpleNamespace
 
 import pytest
 
+from pytest_k8sha.api.fleet import Fleet
 from pytest_k8sha.checks.undo_handlers import WAYS
 from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.clusters.cleanup.recover import pending, recover
 from pytest_k8sha.clusters.cleanup.undo import OutOfClusterUndo, Undo
 from pytest_k8sha.clusters.cleanup.undo_names import ACTION
-from pytest_k8sha.clusters.fleet import Fleet, FleetEntry
+from pytest_k8sha.clusters.fleet_entry import FleetEntry
 from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.run import RunFolder

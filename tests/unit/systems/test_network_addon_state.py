@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha.clusters.fleet import Fleet
+from pytest_k8sha.api.fleet import Fleet
 from pytest_k8sha.clusters.kube.streaming.execute import ExecResult
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.kubernetes.objects import Object

@@ -13,7 +13,7 @@ from pytest_k8sha.experiments.probes.api import apiread, apiwrite
 from pytest_k8sha.experiments.probes.outage import MISSED_ALLOWED
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.probes.availability import Probe
 

@@ -17,7 +17,7 @@ from pytest_k8sha.experiments.probes.cluster_health import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
 
 _LEASES_SINCE = 26

@@ -15,7 +15,7 @@ from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.experiments.probes.cluster_health import control_plane
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.kube.transport.tls_handshake import Certificate, HandshakeResult
     from pytest_k8sha.core.verdicts.judge import Judge
 

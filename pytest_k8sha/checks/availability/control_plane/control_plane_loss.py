@@ -35,7 +35,7 @@ from pytest_k8sha.experiments.writes.data_loss.stores import ConfigMapStore
 from pytest_k8sha.experiments.writes.data_loss.writes import WriteOutcome
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
 
 QUORUM_LOSS_SECONDS = 3.0

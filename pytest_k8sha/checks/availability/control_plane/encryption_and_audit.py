@@ -13,7 +13,7 @@ from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.experiments.probes.cluster_health import control_plane
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.probes.cluster_health.control_plane import Endpoint
 

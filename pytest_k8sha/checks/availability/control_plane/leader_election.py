@@ -33,7 +33,7 @@ from pytest_k8sha.experiments.probes.measured_duration import MeasuredDuration
 from pytest_k8sha.models.nodes import node_roles
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.faults.engine import Plan
 

@@ -24,7 +24,7 @@ from pytest_k8sha.experiments.writes.data_loss.loss import compare
 from pytest_k8sha.experiments.writes.data_loss.stores import ConfigMapStore
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.probes.availability import Probe
 

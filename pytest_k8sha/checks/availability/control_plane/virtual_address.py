@@ -32,7 +32,7 @@ from pytest_k8sha.experiments.probes.measurement import Measurement
 from pytest_k8sha.experiments.probes.outage import Fault
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.federation.plan import Plan
     from pytest_k8sha.experiments.probes.availability import Probe

@@ -27,7 +27,7 @@ from pytest_k8sha.experiments.probes.cluster_health.transition import ObservedTr
 from pytest_k8sha.experiments.probes.measured_duration import MeasuredDuration
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.faults.engine import Observation, Plan
     from pytest_k8sha.experiments.faults.experiment import Experiment

@@ -22,7 +22,7 @@ from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.experiments.probes.cluster_health import failure_domains
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.experiments.probes.cluster_health.failure_domains import Place
     from pytest_k8sha.experiments.probes.traffic_thresholds import Thresholds, TrialThreshold
     from pytest_k8sha.models.workloads.model import Inventory

@@ -24,7 +24,7 @@ from pytest_k8sha.experiments.probes.measurement import Measurement
 from pytest_k8sha.models.workloads.model import subject
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.faults.spec import ExperimentSpec

@@ -26,7 +26,7 @@ from pytest_k8sha.experiments.faults.lock import ClusterLock
 from pytest_k8sha.models.workloads.model import Workload
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.probes.cluster_health.state_recorder import (
         ClusterState,

@@ -20,8 +20,8 @@ from pytest_k8sha.experiments.probes.traffic import Traffic
 from pytest_k8sha.models.routes import service_frontends
 
 if TYPE_CHECKING:
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.checks.availability.disruptions.pod_rescheduling import Rescheduling
-    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.probes.cluster_health.failure_domains import Place
     from pytest_k8sha.experiments.probes.traffic_thresholds import TrialThreshold

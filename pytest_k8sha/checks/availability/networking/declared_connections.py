@@ -19,7 +19,7 @@ from pytest_k8sha.models.workloads.inventory import is_judged, readable_objects
 from pytest_k8sha.models.workloads.results import require
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.workloads.model import Inventory
 

@@ -30,7 +30,7 @@ from pytest_k8sha.models.scheduler.topology import Topology
 from pytest_k8sha.models.workloads import inventory, managers
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.add_ons import ObjectManager
     from pytest_k8sha.core.fix import Fix
     from pytest_k8sha.core.kubernetes.objects import Object

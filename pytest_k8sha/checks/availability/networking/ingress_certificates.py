@@ -40,7 +40,7 @@ from pytest_k8sha.models.workloads import partial_inventory
 from pytest_k8sha.models.workloads.model import subject
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
 
 AT_ONCE = 8

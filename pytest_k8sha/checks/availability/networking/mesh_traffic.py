@@ -33,7 +33,7 @@ from pytest_k8sha.experiments.meshes.testbed import (
 from pytest_k8sha.experiments.probes.interval import Interval
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.meshes.testbed import Testbed
 

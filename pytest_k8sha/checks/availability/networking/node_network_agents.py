@@ -37,7 +37,7 @@ from pytest_k8sha.experiments.probes.target import NONCE, Target
 from pytest_k8sha.models.nodes.node_roles import is_control_plane
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.faults.experiment import Report
     from pytest_k8sha.experiments.probes.traffic_thresholds import Thresholds, TrialThreshold

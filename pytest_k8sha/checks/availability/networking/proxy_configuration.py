@@ -20,7 +20,7 @@ from pytest_k8sha.models.workloads.results import code_of
 if TYPE_CHECKING:
     import re
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.lint.for_systems.text_files import TextFormat

@@ -30,7 +30,7 @@ from pytest_k8sha.experiments.probes.traffic import Traffic
 from pytest_k8sha.models.routes import service_frontends
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.probes.availability import Probe
     from pytest_k8sha.experiments.probes.traffic_thresholds import Thresholds, TrialThreshold

@@ -48,7 +48,7 @@ from pytest_k8sha.models.workloads.results import require
 from pytest_k8sha.models.workloads.unread_kinds import AUTOSCALER, WORKLOADS
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.providers.twin.provider import About
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge

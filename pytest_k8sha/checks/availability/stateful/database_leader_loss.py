@@ -24,7 +24,7 @@ from pytest_k8sha.experiments.faults.engines.partition import partitioner_of
 from pytest_k8sha.experiments.faults.engines.pods import container_killer_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.databases.operators import Database
     from pytest_k8sha.experiments.probes.traffic_thresholds import Thresholds, TrialThreshold

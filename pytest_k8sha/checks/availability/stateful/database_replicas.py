@@ -28,7 +28,7 @@ from pytest_k8sha.experiments.faults.lock import ClusterLock
 from pytest_k8sha.experiments.writes.data_loss.stores import SqlRefused
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
 
 CATCH_UP_TIMEOUT = 45.0

@@ -12,7 +12,7 @@ from pytest_k8sha.experiments.databases import discovery, operators
 from pytest_k8sha.experiments.databases.pod_database import PodDatabase
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.databases.named import NamedDatabase
     from pytest_k8sha.experiments.databases.operators import Database

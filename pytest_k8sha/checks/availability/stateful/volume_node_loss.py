@@ -40,7 +40,7 @@ from pytest_k8sha.models.scheduler.volumes import affinity_of
 from pytest_k8sha.models.workloads.inventory import is_judged
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.probes.interval import Interval

@@ -21,7 +21,7 @@ from pytest_k8sha.experiments.probes.measured_duration import MeasuredDuration
 from pytest_k8sha.experiments.writes.data_loss.volume_store import pod_with_volume
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.probes.traffic_thresholds import Thresholds, TrialThreshold

@@ -25,7 +25,7 @@ from pytest_k8sha.models.network.address_ranges import cluster_reader
 from pytest_k8sha.models.usage.figures import Gap, Observation, judge_usage
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.usage.history import UsageHistory

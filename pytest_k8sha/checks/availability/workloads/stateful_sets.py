@@ -15,7 +15,7 @@ from pytest_k8sha.models.workloads.results import code_of
 from pytest_k8sha.models.workloads.root_causes import dead_node_of_workload
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
 
 RESTARTS = 5

@@ -13,8 +13,8 @@ from pytest_k8sha.core.errors import NotEvaluated, RequestError
 from pytest_k8sha.models.backups.objects import ClusterObjects
 
 if TYPE_CHECKING:
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.checks.failover.replicas.model import DeclaredDatabase
-    from pytest_k8sha.clusters.cluster import Cluster
 
 
 @dataclass(frozen=True)

@@ -19,8 +19,8 @@ from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
 from pytest_k8sha.core.model import ObjectRef
 
 if TYPE_CHECKING:
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.checks.failover.replicas.model import DeclaredDatabase, PasswordRef
-    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 _CLIENT_VARIABLE = re.compile(

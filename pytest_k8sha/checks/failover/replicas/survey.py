@@ -20,8 +20,8 @@ from pytest_k8sha.models.workloads import inventory
 from pytest_k8sha.models.workloads.inventory import is_judged
 
 if TYPE_CHECKING:
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.checks.failover.replicas.model import DeclaredDatabase
-    from pytest_k8sha.clusters.cluster import Cluster
 
 
 class ReplicaSurvey:

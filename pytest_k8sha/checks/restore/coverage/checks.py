@@ -34,7 +34,7 @@ from pytest_k8sha.models.workloads.inventory import is_judged
 from pytest_k8sha.models.workloads.state import keeps_data_on_host
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.backups.plan import RestorePlan
     from pytest_k8sha.models.workloads.model import Inventory

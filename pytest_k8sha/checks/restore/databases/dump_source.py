@@ -15,7 +15,7 @@ from pytest_k8sha.experiments.databases import operators
 from pytest_k8sha.experiments.databases.pod_database import PodDatabase
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.backups.plan import ApplicationPlan
     from pytest_k8sha.experiments.databases.named import NamedDatabase

@@ -34,8 +34,8 @@ from pytest_k8sha.experiments.probes.interval import Interval
 from pytest_k8sha.experiments.probes.thresholds import check_age
 
 if TYPE_CHECKING:
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.checks.restore.databases.dump_restore import Table
-    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.backups.plan import ApplicationPlan, Plan
     from pytest_k8sha.experiments.databases.named import NamedDatabase

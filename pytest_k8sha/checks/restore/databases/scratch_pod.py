@@ -28,8 +28,8 @@ from pytest_k8sha.experiments.databases.engine import Server
 from pytest_k8sha.experiments.databases.pod_database import PodDatabase
 
 if TYPE_CHECKING:
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.checks.restore.databases.dump_restore import DumpScripts, StoredDumpRestore
-    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.backups.plan import ApplicationPlan
 

@@ -39,8 +39,8 @@ from pytest_k8sha.experiments.probes.interval import Interval
 from pytest_k8sha.experiments.probes.thresholds import check_age, within
 
 if TYPE_CHECKING:
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.checks.restore.databases.dump_stores import Dump
-    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.backups.plan import ApplicationPlan, Plan
     from pytest_k8sha.experiments.databases.named import NamedDatabase

@@ -22,8 +22,8 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.models.workloads import inventory
 
 if TYPE_CHECKING:
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.checks.restore.rebuild.pod_network import RecoveryNetwork
-    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.lint.manifest_set import ManifestSet
     from pytest_k8sha.models.network.rules import Rules

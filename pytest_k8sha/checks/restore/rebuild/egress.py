@@ -23,7 +23,7 @@ from pytest_k8sha.models.network.reachability import Workload
 from pytest_k8sha.models.network.steps import allowed, assign_steps
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.models.network.policy import IPBlock, Rule
     from pytest_k8sha.models.network.unevaluated import Unevaluated
 

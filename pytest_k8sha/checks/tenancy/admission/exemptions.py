@@ -24,7 +24,7 @@ from pytest_k8sha.models.rbac.writers import each_namespace
 from pytest_k8sha.models.tenants.subjects import about_namespace
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.models.tenants.tenant import Tenant
 
 Labels = dict[str, str | None]

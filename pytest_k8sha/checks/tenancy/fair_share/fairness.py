@@ -36,7 +36,7 @@ from pytest_k8sha.models.rbac.writers import permitted
 from pytest_k8sha.models.tenants.subjects import about_persona
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.models.tenants.tenant import Persona, Tenant
 

@@ -10,7 +10,7 @@ from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.kubernetes.objects import name_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
 
 API = "flowcontrol.apiserver.k8s.io"
 SCHEMA_HEADER = "x-kubernetes-pf-flowschema-uid"

@@ -32,8 +32,8 @@ from pytest_k8sha.models.tenants.subjects import about_tenant
 if TYPE_CHECKING:
     from fractions import Fraction
 
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.checks.tenancy.options import TenancyOptions
-    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.tenant import Tenant
 

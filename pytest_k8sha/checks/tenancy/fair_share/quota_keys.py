@@ -19,7 +19,7 @@ from pytest_k8sha.models.tenants.resource_usage.resource_limits import Quota, qu
 if TYPE_CHECKING:
     from fractions import Fraction
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
 
 CODE = "quota-counts-nothing"
 

@@ -19,7 +19,7 @@ from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.models.tenants.messages import listed
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
 
 MANDATORY = ("requests.cpu", "requests.memory", "limits.cpu", "limits.memory")
 """A quota for one of these refuses every pod with a container that does not set it."""

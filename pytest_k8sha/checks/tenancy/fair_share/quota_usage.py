@@ -12,8 +12,8 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.models.tenants.resource_usage import usage
 
 if TYPE_CHECKING:
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.checks.tenancy.options import TenancyOptions
-    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.resource_usage.prices import Prices
     from pytest_k8sha.models.tenants.tenant import Tenant

@@ -35,7 +35,7 @@ from pytest_k8sha.models.tenants.messages import listed
 from pytest_k8sha.models.workloads.namespaces import is_add_on, is_system
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.tenant import Tenant

@@ -22,7 +22,7 @@ from pytest_k8sha.models.rbac.access_types import Pair, Rule
 from pytest_k8sha.models.rbac.rbac_rules import RbacRules
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.kube.discovery import Kind
 
 PODS = "pods"

@@ -13,7 +13,7 @@ from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.core.kubernetes.objects import annotations_of, name_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.models.tenants.tenant import Tenant
 
 DEFAULT_LEVEL = "global-default"

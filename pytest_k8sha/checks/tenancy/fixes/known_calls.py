@@ -20,7 +20,7 @@ from pytest_k8sha.models.rbac.rbac_rules import RbacRules
 from pytest_k8sha.models.tenants.tenant import Persona
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.dependencies.edges import Edge
     from pytest_k8sha.core.kubernetes.objects import Object
 

@@ -27,7 +27,7 @@ from pytest_k8sha.models.routes import routes
 from pytest_k8sha.models.tenants.messages import listed
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.dependencies.edges import Edge
     from pytest_k8sha.models.tenants.tenant import Tenant
 

@@ -19,7 +19,7 @@ from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.text import listed
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 PREFIX = "pod-security.kubernetes.io/"

@@ -19,7 +19,7 @@ from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.models.tenants.resource_usage.resource_limits import quotas
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.models.tenants.tenant import Tenant
 
 NAME = "object-counts"

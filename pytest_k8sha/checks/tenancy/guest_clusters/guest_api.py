@@ -30,7 +30,7 @@ from pytest_k8sha.models.tenants.guests.access import Access
 from pytest_k8sha.models.tenants.guests.session import GuestSession, opened
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge

@@ -31,7 +31,7 @@ from pytest_k8sha.models.network import policy as written
 from pytest_k8sha.models.network.connectivity_matrix import Cell, Listener, ProbeResult, cells
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.models.network.endpoints import Address
 
 NAMESPACES = ("x", "y", "z")

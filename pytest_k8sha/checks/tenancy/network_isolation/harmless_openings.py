@@ -11,7 +11,7 @@ from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.models.network.evaluate import selects
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.models.network.endpoints import Pod
     from pytest_k8sha.models.network.policy import Selector
     from pytest_k8sha.models.network.port_ranges import PortRange

@@ -39,7 +39,7 @@ from pytest_k8sha.experiments.connections.probing.probe_pods import (
 from pytest_k8sha.models.network.endpoints import Pod
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
 
 DEADLINE = 240.0
 """Seconds for a short-lived pod to run and exit."""

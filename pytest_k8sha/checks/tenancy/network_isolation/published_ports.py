@@ -14,7 +14,7 @@ from pytest_k8sha.models.network.port_ranges import PortRange
 from pytest_k8sha.models.routes import routes
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 _MAY_RESTRICT = re.compile(

@@ -52,8 +52,8 @@ from pytest_k8sha.models.network.rules import Rules as Rules
 from pytest_k8sha.models.nodes.node_roles import is_control_plane
 
 if TYPE_CHECKING:
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.checks.tenancy.network_isolation.connectivity_table import Table
-    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.expectations import Destination, Visitor
     from pytest_k8sha.experiments.connections.probing.dial import ConnectivityProber
     from pytest_k8sha.models.tenants.tenant import Tenant

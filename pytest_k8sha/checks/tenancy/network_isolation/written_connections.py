@@ -27,7 +27,7 @@ from pytest_k8sha.models.network.reachability import Admission, Opening, Reachab
 from pytest_k8sha.models.network.rules import IP_BLOCK
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.fix import Fix
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.network.tenant_connections import TenantConnections

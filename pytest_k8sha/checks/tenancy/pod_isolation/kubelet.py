@@ -22,7 +22,7 @@ from pytest_k8sha.experiments.connections.probing.probe_pods import (
 from pytest_k8sha.models.tenants.subjects import about_tenant
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.network.endpoints import Address
     from pytest_k8sha.models.tenants.tenant import Tenant

@@ -29,7 +29,7 @@ from pytest_k8sha.models.tenants.subjects import about_persona, about_tenant
 from pytest_k8sha.models.tenants.tenant import authorize
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.tenant import Tenant
 

@@ -27,7 +27,7 @@ from pytest_k8sha.models.rbac.access import pairs_of_tenants
 from pytest_k8sha.models.rbac.writers import permitted
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.tenant import Tenant

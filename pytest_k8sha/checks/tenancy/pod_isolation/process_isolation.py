@@ -22,7 +22,7 @@ from pytest_k8sha.experiments import tenant_pods as escape_pods
 from pytest_k8sha.models.tenants.subjects import about_persona, about_tenant
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.tenant import Persona, Tenant

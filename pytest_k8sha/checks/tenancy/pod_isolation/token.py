@@ -24,7 +24,7 @@ from pytest_k8sha.models.tenants import credentials, pod_variants
 from pytest_k8sha.models.tenants.tenant import Persona, Tenant
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.core.verdicts.judge import Judge
 

@@ -20,7 +20,7 @@ from pytest_k8sha.experiments import tenant_pods as escape_pods
 from pytest_k8sha.experiments.connections.probing.probe_pods import SECURITY, START_DEADLINE
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.tenant import Tenant
 

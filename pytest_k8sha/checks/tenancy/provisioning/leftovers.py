@@ -12,7 +12,7 @@ from pytest_k8sha.core.errors import RequestError
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.models.tenants.tenant import Tenant
 

@@ -38,7 +38,7 @@ from pytest_k8sha.models.tenants.guests.session import opened
 from pytest_k8sha.models.tenants.subjects import about_namespace, about_tenant
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.spec import TenantSpec
     from pytest_k8sha.core.fix import Fix
     from pytest_k8sha.core.verdicts.judge import Judge

@@ -32,7 +32,7 @@ from pytest_k8sha.models.tenants.tenancy_models.tenant_schemas import normalized
 from pytest_k8sha.models.tenants.tenant import Persona, authorize
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.tenant import Tenant

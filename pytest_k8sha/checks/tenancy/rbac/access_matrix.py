@@ -37,7 +37,7 @@ from pytest_k8sha.models.tenants.subjects import about_persona
 from pytest_k8sha.models.tenants.tenant import Persona, Tenant, authorize
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.model import ObjectRef
     from pytest_k8sha.core.verdicts.judge import Judge
 

@@ -16,7 +16,7 @@ from pytest_k8sha.models.rbac.rule_comparison import FORBIDDEN_IN_OWN_NAMESPACE,
 from pytest_k8sha.models.tenants.subjects import about_persona
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.tenant import Persona
 

@@ -24,7 +24,7 @@ from pytest_k8sha.models.rbac.rbac_rules import ACCOUNT, ACCOUNTS, allows_everyt
 from pytest_k8sha.models.rbac.rule_comparison import granted
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.tenant import Tenant
 

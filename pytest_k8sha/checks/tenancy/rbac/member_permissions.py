@@ -18,7 +18,7 @@ from pytest_k8sha.models.rbac.rule_comparison import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.models.tenants.tenant import Tenant
 

@@ -16,7 +16,7 @@ from pytest_k8sha.models.rbac.authorizers import ALLOWS_MORE, Authorizers
 from pytest_k8sha.models.rbac.rbac_rules import API_VERSION, subject_name
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.models.tenants.tenant import Persona
 
 

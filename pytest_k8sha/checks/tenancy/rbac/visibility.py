@@ -32,7 +32,7 @@ from pytest_k8sha.models.rbac.access import HARMLESS, Pair, Scan, rules_of
 from pytest_k8sha.models.tenants.subjects import about_persona
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.tenant import Persona, Tenant

@@ -23,8 +23,8 @@ from pytest_k8sha.models.scheduler.node_filters import NodeFilters
 from pytest_k8sha.models.scheduler.volumes import affinity_of
 
 if TYPE_CHECKING:
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.checks.tenancy.takeover.storage_overlap import Storage
-    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.tenant import Tenant

@@ -62,7 +62,7 @@ from pytest_k8sha.core.runtime import processes
 if TYPE_CHECKING:
     from pydantic import BaseModel
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.methods.chart_spec import ChartSpec
     from pytest_k8sha.clusters.providers.base import Progress
@@ -231,7 +231,9 @@ class KindProvider(Provider):
         """The files of volumes and containers, as the nodes see them."""
         return NodeFiles(self.images(state), _cluster(state))
 
-    def install_chaos_mesh(self, cluster: Cluster, chart: ChartSpec, progress: Progress) -> None:
+    def install_chaos_mesh(
+        self, cluster: ConnectedCluster, chart: ChartSpec, progress: Progress
+    ) -> None:
         """Installs Chaos Mesh with the settings for kind's container runtime, unless it is up to date."""
         from pytest_k8sha.systems.chaos_mesh.chart import ensure_installed
 

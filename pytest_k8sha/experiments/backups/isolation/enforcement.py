@@ -19,7 +19,7 @@ from pytest_k8sha.experiments.connections.probing.agnhost import Agent
 from pytest_k8sha.models.network.connectivity_matrix import ConnectionOutcome
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.models.network.connectivity_matrix import ProbeResult
 
 _TIMEOUT = 30.0
@@ -29,7 +29,9 @@ _DENIED = frozenset({ConnectionOutcome.BLOCKED, ConnectionOutcome.REFUSED})
 """Some plugins drop the packets, and others reject them."""
 
 
-def blocks_egress(cluster: Cluster, namespace: str, apply_policy: Callable[[], None]) -> bool:
+def blocks_egress(
+    cluster: ConnectedCluster, namespace: str, apply_policy: Callable[[], None]
+) -> bool:
     """Whether ``apply_policy`` stops the pods in ``namespace`` from connecting to a pod in a new namespace: one that
     already runs, and a new one that connects right after its `startup_delay`.
 
@@ -64,7 +66,7 @@ def blocks_egress(cluster: Cluster, namespace: str, apply_policy: Callable[[], N
         return True
 
 
-def _new_pod_connects(cluster: Cluster, namespace: str, address: str) -> bool:
+def _new_pod_connects(cluster: ConnectedCluster, namespace: str, address: str) -> bool:
     """Whether the first connection of a pod that starts like a restored one gets through."""
     manifest = client_pods.manifest_of(cluster, namespace, {})
     manifest["kind"] = "Pod"

@@ -27,7 +27,7 @@ from pytest_k8sha.models.network.policy import API_VERSION
 from pytest_k8sha.models.network.rules import Rules
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 SUBJECT = ObjectRef.for_name("isolation of the restored pods")
@@ -43,7 +43,7 @@ class RestoreIsolation:
     """The pods of ``namespaces`` reach only each other and DNS. ``allowed`` has more ``ingress`` and ``egress`` rules,
     and ``opt_out`` tells the user how to restore without isolation. ``hint`` is a milder way to let a pod connect."""
 
-    cluster: Cluster
+    cluster: ConnectedCluster
     namespaces: Sequence[str]
     opt_out: str
     allowed: Mapping[str, list[Object]] = field(default_factory=dict)
@@ -182,7 +182,7 @@ def _started_at_once(pod: Object) -> bool:
     return not is_helper and not startup_delay.is_in(pod)
 
 
-def stop_journalled_pods(cluster: Cluster, way: Mapping[str, Any]) -> None:
+def stop_journalled_pods(cluster: ConnectedCluster, way: Mapping[str, Any]) -> None:
     """Does what `RestoreIsolation.stop_pods` does, after a run was killed. Idempotent; see `UndoHandler`."""
     selector = f"{LABEL_RUN}={cluster.run.id}"
     owned = cluster.resource("v1", "Namespace").list(labels=selector)
@@ -192,7 +192,7 @@ def stop_journalled_pods(cluster: Cluster, way: Mapping[str, Any]) -> None:
     _stop_pods(cluster, [name for name in way["namespaces"] if name in active])
 
 
-def _stop_pods(cluster: Cluster, namespaces: Sequence[str]) -> None:
+def _stop_pods(cluster: ConnectedCluster, namespaces: Sequence[str]) -> None:
     # Whatever controls the pods, it cannot replace them under this quota.
     quotas = cluster.resource("v1", "ResourceQuota")
     quota = {"metadata": {"name": policies.NAME}, "spec": {"hard": {"pods": "0"}}}
@@ -210,6 +210,6 @@ def _stop_pods(cluster: Cluster, namespaces: Sequence[str]) -> None:
     eventually(have_ended, what="the restored pods have ended", timeout=_STOP_TIMEOUT)
 
 
-def _pods_in(cluster: Cluster, namespaces: Sequence[str]) -> Iterator[Object]:
+def _pods_in(cluster: ConnectedCluster, namespaces: Sequence[str]) -> Iterator[Object]:
     for namespace in namespaces:
         yield from cluster.resource("v1", "Pod").list(namespace)

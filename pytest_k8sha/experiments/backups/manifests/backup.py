@@ -35,7 +35,7 @@ from pytest_k8sha.experiments.backups.manifests import archive, tokens
 from pytest_k8sha.experiments.probes.cluster_health import control_plane
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.discovery import Kind
 
 
@@ -140,7 +140,9 @@ def _operator_objects(objects: Mapping[Key, Object]) -> list[Key]:
     return sorted(key for key, obj in objects.items() if key.qualified in kinds and controller(obj))
 
 
-def inventory(cluster: Cluster, namespace: str = "") -> tuple[dict[Key, Object], dict[str, str]]:
+def inventory(
+    cluster: ConnectedCluster, namespace: str = ""
+) -> tuple[dict[Key, Object], dict[str, str]]:
     """Returns all current objects of every listable kind, and the kinds that could not be listed, with the reason.
     Those are named ``KIND.GROUP``, or ``*.GROUP`` if discovery failed for the group. Omits kinds that are never
     restored. With ``namespace``, returns only the objects inside it."""
@@ -193,7 +195,7 @@ def without_computed_endpoints(objects: Mapping[Key, Object]) -> dict[Key, Objec
     return {key: obj for key, obj in objects.items() if not selects(key)}
 
 
-def _listed(cluster: Cluster, kind: Kind, namespace: str) -> list[Object]:
+def _listed(cluster: ConnectedCluster, kind: Kind, namespace: str) -> list[Object]:
     """Returns the objects of a kind, or none if its definition was deleted after discovery."""
     client = cluster.client
     with ApiError.suppress(404):
@@ -205,7 +207,7 @@ def _listed(cluster: Cluster, kind: Kind, namespace: str) -> list[Object]:
     return Resource(client, kind).list(namespace)
 
 
-def make(cluster: Cluster, target: Path) -> Backup:
+def make(cluster: ConnectedCluster, target: Path) -> Backup:
     """Writes a backup to the folder ``target``, which must be empty or absent. Only the current user can read it,
     because it contains every Secret. Writes one List file per kind and namespace, and ``metadata.json`` last.
 
@@ -279,7 +281,7 @@ def make(cluster: Cluster, target: Path) -> Backup:
     return read(target)
 
 
-def _server_time(cluster: Cluster) -> str:
+def _server_time(cluster: ConnectedCluster) -> str:
     return datetime.fromtimestamp(control_plane.server_time(cluster), UTC).isoformat()
 
 

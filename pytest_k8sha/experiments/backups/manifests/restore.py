@@ -33,7 +33,7 @@ from pytest_k8sha.experiments.backups.manifests.adaptation import AdaptedObjects
 from pytest_k8sha.experiments.backups.manifests.backup import AT_ONCE, Backup, Key, inventory
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.backups.isolation.namespaces import RestoreIsolation
 
@@ -104,7 +104,7 @@ class Exemptions:
 
 def restore(
     backup: Backup,
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     *,
     overwrite: bool = False,
     exemptions: Exemptions | None = None,
@@ -134,7 +134,9 @@ def restore(
     return _restore_safely(cluster, adapted, exemptions or Exemptions())
 
 
-def _restore_safely(cluster: Cluster, adapted: AdaptedObjects, exemptions: Exemptions) -> Restored:
+def _restore_safely(
+    cluster: ConnectedCluster, adapted: AdaptedObjects, exemptions: Exemptions
+) -> Restored:
     # Read-only runs load this module too, and need no probes.
     from pytest_k8sha.experiments.backups.isolation.namespaces import RestoreIsolation
 
@@ -170,7 +172,7 @@ def _may_start_pods(key: Key, obj: Object) -> bool:
     return bool(key.namespace) and (bool(built_in_template(obj)) or not kinds.is_known(key))
 
 
-def apply_in_order(cluster: Cluster, adapted: AdaptedObjects) -> Restored:
+def apply_in_order(cluster: ConnectedCluster, adapted: AdaptedObjects) -> Restored:
     """Applies the objects of one rank in parallel. The next rank waits until they can be used."""
     restored = Restored(adapted=adapted)
     with ThreadPoolExecutor(AT_ONCE) as pool:
@@ -191,7 +193,7 @@ def apply_in_order(cluster: Cluster, adapted: AdaptedObjects) -> Restored:
     return restored
 
 
-def _require_disposable(cluster: Cluster) -> None:
+def _require_disposable(cluster: ConnectedCluster) -> None:
     if not cluster.state.made or cluster.ceiling < Impact.DISRUPT:
         origin = "" if cluster.state.made else "was not created by k8sha and "
         raise UsageError(
@@ -220,7 +222,7 @@ def _restorable_objects(backup: Backup) -> dict[Key, Object]:
 
 
 def _require_no_conflict(
-    cluster: Cluster, restorable: Mapping[Key, Object], current: Mapping[Key, Object]
+    cluster: ConnectedCluster, restorable: Mapping[Key, Object], current: Mapping[Key, Object]
 ) -> None:
     # Objects that every cluster creates, such as the default ServiceAccount, are not conflicts.
     conflicts = sorted(
@@ -303,7 +305,7 @@ def _is_retained(volume: Mapping[str, Any]) -> bool:
     return bool(policy == "Retain" and value_at(volume, "status.phase") == "Released")
 
 
-def _apply(cluster: Cluster, key: Key, obj: Object) -> tuple[Key, K8shaError | None]:
+def _apply(cluster: ConnectedCluster, key: Key, obj: Object) -> tuple[Key, K8shaError | None]:
     """Applies one object. Returns the error if that fails."""
     query = {"fieldManager": FIELD_MANAGER, "force": "true", "fieldValidation": "Strict"}
     try:
@@ -326,7 +328,9 @@ def _apply(cluster: Cluster, key: Key, obj: Object) -> tuple[Key, K8shaError | N
     return key, None
 
 
-def _await_kinds(cluster: Cluster, applied: Mapping[Key, Object], restored: Restored) -> None:
+def _await_kinds(
+    cluster: ConnectedCluster, applied: Mapping[Key, Object], restored: Restored
+) -> None:
     """Waits until the new kinds are served. A kind that never will be, for example because of a name conflict, counts
     as refused. One without a status counts as unanswered. The restore continues in both cases."""
     definitions = cluster.resource("apiextensions.k8s.io/v1", "CustomResourceDefinition")

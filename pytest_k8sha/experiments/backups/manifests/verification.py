@@ -11,12 +11,12 @@ from pytest_k8sha.experiments.backups.manifests import completeness, tokens
 from pytest_k8sha.experiments.backups.outcome.waiting import await_outcome
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.experiments.backups.manifests.restore import Restored
 
 
 def verify(
-    backup: backups.Backup, cluster: Cluster, restored: Restored, *, simulate: bool = True
+    backup: backups.Backup, cluster: ConnectedCluster, restored: Restored, *, simulate: bool = True
 ) -> tuple[completeness.Completeness, list[Finding]]:
     """Returns the comparison of the objects, and the findings of `await_outcome`."""
     adapted = restored.adapted

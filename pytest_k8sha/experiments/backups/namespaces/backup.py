@@ -12,7 +12,7 @@ from pytest_k8sha.models.backups.tools import BACKUP_TOOLS
 if TYPE_CHECKING:
     from contextlib import ExitStack
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.clock import Deadline
     from pytest_k8sha.experiments.backups.namespaces.method import SavedNamespace
 
@@ -20,7 +20,7 @@ __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
 
 def back_up(
-    cluster: Cluster, namespace: str, method: str, cleanup: ExitStack, deadline: Deadline
+    cluster: ConnectedCluster, namespace: str, method: str, cleanup: ExitStack, deadline: Deadline
 ) -> SavedNamespace:
     """Implements `Cluster.backup`. ``cleanup`` deletes the backup, also an unfinished one."""
     # The test may have installed a backup tool, or the definitions of its custom resources.
@@ -33,7 +33,7 @@ def back_up(
     return saved
 
 
-def choose_method(cluster: Cluster, name: str) -> type[SavedNamespace]:
+def choose_method(cluster: ConnectedCluster, name: str) -> type[SavedNamespace]:
     """Returns the named method, or else that of the cluster's backup tool, or else the built-in copy."""
     methods = [tool.namespace_backup for tool in BACKUP_TOOLS if tool.namespace_backup]
     methods.append(BuiltInCopy)

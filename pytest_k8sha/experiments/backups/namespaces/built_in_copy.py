@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from contextlib import ExitStack
     from pathlib import Path
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.clock import Deadline
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.backups.manifests.backup import Key
@@ -53,10 +53,10 @@ class BuiltInCopy(SavedNamespace):
         self._archives: dict[str, Path] = {}
 
     @classmethod
-    def is_installed(cls, cluster: Cluster) -> bool:  # noqa: ARG003 - it needs no installation
+    def is_installed(cls, cluster: ConnectedCluster) -> bool:  # noqa: ARG003 - it needs no installation
         return True
 
-    def save(self, cluster: Cluster, cleanup: ExitStack, deadline: Deadline) -> None:
+    def save(self, cluster: ConnectedCluster, cleanup: ExitStack, deadline: Deadline) -> None:
         content = self.content
         if not content.bound_claims:
             return
@@ -99,7 +99,7 @@ class BuiltInCopy(SavedNamespace):
 
     def restore(
         self,
-        cluster: Cluster,
+        cluster: ConnectedCluster,
         namespace: str,
         cleanup: ExitStack,  # noqa: ARG002 - it creates nothing outside the namespace
         deadline: Deadline,
@@ -128,7 +128,9 @@ class BuiltInCopy(SavedNamespace):
         remaining = objects.keys() - claims.keys() - quotas.keys()
         apply_all(cluster, {key: objects[key] for key in remaining})
 
-    def _restore_volumes(self, cluster: Cluster, namespace: str, deadline: Deadline) -> None:
+    def _restore_volumes(
+        self, cluster: ConnectedCluster, namespace: str, deadline: Deadline
+    ) -> None:
         nodes = _nodes_of(cluster)
         require_bindable_claims(cluster, namespace, self.content)
 
@@ -160,7 +162,7 @@ def _has_usage(quota: Object) -> bool:
     return bool(value_at(quota, "status.used"))
 
 
-def _nodes_of(cluster: Cluster) -> NodeAccess:
+def _nodes_of(cluster: ConnectedCluster) -> NodeAccess:
     nodes = node_access(cluster)
     if nodes is None:
         raise Inconclusive(

@@ -21,7 +21,7 @@ from pytest_k8sha.experiments.backups.namespaces.method import RestoreFailed
 from pytest_k8sha.experiments.backups.outcome.state import CLAIM, VOLUME
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.clock import Deadline
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.backups.namespaces.content import NamespaceContent
@@ -50,7 +50,7 @@ class ClaimMount:
 
 @contextmanager
 def of_original(
-    cluster: Cluster, nodes: NodeAccess, content: NamespaceContent, deadline: Deadline
+    cluster: ConnectedCluster, nodes: NodeAccess, content: NamespaceContent, deadline: Deadline
 ) -> Iterator[dict[str, ClaimMount]]:
     """Yields the mounts of the bound claims, by name."""
     mounts = {}
@@ -70,7 +70,7 @@ def of_original(
 
 @contextmanager
 def of_restored(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     nodes: NodeAccess,
     content: NamespaceContent,
     namespace: str,
@@ -139,7 +139,7 @@ def _placement(pod: Object) -> Object:
 
 
 def _await_mounts(
-    cluster: Cluster, nodes: NodeAccess, pods: Sequence[Object], deadline: Deadline
+    cluster: ConnectedCluster, nodes: NodeAccess, pods: Sequence[Object], deadline: Deadline
 ) -> dict[str, ClaimMount]:
     def has_its_volumes(pod: Object) -> bool:
         if not pod["spec"].get("nodeName"):
@@ -157,13 +157,13 @@ def _await_mounts(
     return mounts
 
 
-def _mount_of(cluster: Cluster, nodes: NodeAccess, pod: Object, claim: str) -> ClaimMount:
+def _mount_of(cluster: ConnectedCluster, nodes: NodeAccess, pod: Object, claim: str) -> ClaimMount:
     volume = _volume_of(cluster, pod, claim)
     directory = _node_directory(volume) or nodes.mount_point(pod, name_of(volume))
     return ClaimMount(pod["spec"]["nodeName"], directory)
 
 
-def _volume_of(cluster: Cluster, pod: Object, claim: str) -> Object:
+def _volume_of(cluster: ConnectedCluster, pod: Object, claim: str) -> Object:
     bound = cluster.resource("v1", CLAIM).get(claim, pod["metadata"]["namespace"])
     return cluster.resource("v1", VOLUME).get(bound["spec"]["volumeName"])
 

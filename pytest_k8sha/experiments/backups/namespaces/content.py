@@ -19,7 +19,7 @@ from pytest_k8sha.experiments.backups.manifests.restore import is_restorable
 from pytest_k8sha.experiments.backups.outcome.state import CLAIM
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
@@ -43,7 +43,7 @@ class NamespaceContent:
     objects: dict[Key, Object]
 
     @classmethod
-    def read(cls, cluster: Cluster, namespace: str) -> NamespaceContent:
+    def read(cls, cluster: ConnectedCluster, namespace: str) -> NamespaceContent:
         """Raises `Inconclusive` if a restore would have nothing to bring back."""
         namespace_object = cluster.resource("v1", "Namespace").find(namespace)
         if namespace_object is None or is_being_deleted(namespace_object):
@@ -121,7 +121,7 @@ class NamespaceContent:
         return reasons
 
 
-def list_objects(cluster: Cluster, namespace: str) -> dict[Key, Object]:
+def list_objects(cluster: ConnectedCluster, namespace: str) -> dict[Key, Object]:
     """Returns all objects of a namespace. Raises `Inconclusive` if a kind cannot be listed."""
     objects, problems = inventory(cluster, namespace)
     if problems:

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
     from contextlib import ExitStack
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.clock import Deadline
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.backups.namespaces.content import NamespaceContent
@@ -30,7 +30,11 @@ __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
 
 def prepare(
-    saved: SavedNamespace, cluster: Cluster, namespace: str, cleanup: ExitStack, deadline: Deadline
+    saved: SavedNamespace,
+    cluster: ConnectedCluster,
+    namespace: str,
+    cleanup: ExitStack,
+    deadline: Deadline,
 ) -> None:
     """Provides the namespace, with the labels and annotations of the original, such as its Pod Security level."""
     namespaces = cluster.resource("v1", "Namespace")

@@ -12,7 +12,7 @@ from pytest_k8sha.core.model import Impact, nonce
 if TYPE_CHECKING:
     from contextlib import ExitStack
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.clock import Deadline
     from pytest_k8sha.experiments.backups.isolation.namespaces import RestoreIsolation
     from pytest_k8sha.experiments.backups.manifests.backup import Key
@@ -61,11 +61,11 @@ class SavedNamespace(ABC):
 
     @classmethod
     @abstractmethod
-    def is_installed(cls, cluster: Cluster) -> bool:
+    def is_installed(cls, cluster: ConnectedCluster) -> bool:
         """Whether the cluster has the tool, even if it is broken."""
 
     @abstractmethod
-    def save(self, cluster: Cluster, cleanup: ExitStack, deadline: Deadline) -> None:
+    def save(self, cluster: ConnectedCluster, cleanup: ExitStack, deadline: Deadline) -> None:
         """Saves the objects and the data of every bound claim, or raises. ``cleanup`` deletes the backup."""
 
     @abstractmethod
@@ -79,7 +79,7 @@ class SavedNamespace(ABC):
     @abstractmethod
     def restore(
         self,
-        cluster: Cluster,
+        cluster: ConnectedCluster,
         namespace: str,
         cleanup: ExitStack,
         deadline: Deadline,
@@ -88,13 +88,13 @@ class SavedNamespace(ABC):
         """Restores into an existing namespace, without using the cluster of the backup, which may be lost. Without
         ``safeguards``, it restores everything as it was."""
 
-    def is_original(self, cluster: Cluster, namespace: str) -> bool:
+    def is_original(self, cluster: ConnectedCluster, namespace: str) -> bool:
         """Whether this is the place from which the backup was taken."""
         is_same_cluster = cluster.capabilities.uid == self.content.cluster_uid
         return is_same_cluster and namespace == self.content.namespace
 
     @classmethod
-    def permit(cls, cluster: Cluster, verb: str, *, is_own: bool) -> None:
+    def permit(cls, cluster: ConnectedCluster, verb: str, *, is_own: bool) -> None:
         """Raises `ImpactRefused` above the impact ceiling. The guard does not see what a tool or a node does."""
         impact = cls.impact if is_own else Impact.DISRUPT
         if impact <= cluster.ceiling:

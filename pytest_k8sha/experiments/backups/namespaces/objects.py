@@ -13,7 +13,7 @@ from pytest_k8sha.experiments.backups.manifests.restore import apply_in_order
 from pytest_k8sha.experiments.backups.namespaces.method import RestoreFailed
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.backups.manifests.backup import Key
 
@@ -50,7 +50,7 @@ def _drop_assigned_node_ports(service: Object) -> None:
             port.pop("nodePort", None)
 
 
-def apply_all(cluster: Cluster, objects: Mapping[Key, Object]) -> None:
+def apply_all(cluster: ConnectedCluster, objects: Mapping[Key, Object]) -> None:
     """Applies objects in dependency order. Raises `RestoreFailed` unless the cluster accepts each."""
     restored = apply_in_order(cluster, AdaptedObjects(dict(objects)))
     problems = restored.refused | restored.unanswered

@@ -23,7 +23,7 @@ from pytest_k8sha.experiments.traffic.applied_workloads import is_custom, is_wor
 if TYPE_CHECKING:
     from contextlib import ExitStack
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.clock import Deadline
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -40,7 +40,7 @@ _SETTLING = 30.0
 
 def restore(
     saved: SavedNamespace,
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     namespace: str,
     cleanup: ExitStack,
     deadline: Deadline,
@@ -89,7 +89,7 @@ def restore(
 def _await_application(
     content: NamespaceContent,
     left_out: Mapping[Key, str],
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     namespace: str,
     deadline: Deadline,
     isolation: RestoreIsolation | None,
@@ -139,7 +139,9 @@ def must_become_ready(obj: Object, *, is_restored: bool) -> bool:
     return is_restored or is_recreated
 
 
-def require_bindable_claims(cluster: Cluster, namespace: str, content: NamespaceContent) -> None:
+def require_bindable_claims(
+    cluster: ConnectedCluster, namespace: str, content: NamespaceContent
+) -> None:
     """Raises `RestoreFailed` if a restored claim cannot get a volume, such as without its StorageClass."""
     claims = {key: obj for key, obj in content.restorable.items() if key.qualified == CLAIM}
     state = RestoredState.read(cluster, [namespace])
@@ -147,7 +149,7 @@ def require_bindable_claims(cluster: Cluster, namespace: str, content: Namespace
     _fail_for(cluster, (finding for finding in verdicts.findings.values() if finding.is_failed))
 
 
-def _fail_for(cluster: Cluster, findings: Iterable[Finding]) -> None:
+def _fail_for(cluster: ConnectedCluster, findings: Iterable[Finding]) -> None:
     unmet = list(findings)
     if unmet:
         reasons = "; ".join(f"{finding.subject}: {finding.seen}" for finding in unmet)

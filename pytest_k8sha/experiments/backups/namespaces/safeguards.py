@@ -13,7 +13,7 @@ from pytest_k8sha.experiments.backups.namespaces.method import Safeguards
 from pytest_k8sha.models.network import unevaluated
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.backups.namespaces.content import NamespaceContent
     from pytest_k8sha.experiments.backups.namespaces.method import SavedNamespace
@@ -23,7 +23,7 @@ __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
 def set_up(
     saved: SavedNamespace,
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     namespace: str,
     allow_kinds: Collection[str],
     *,
@@ -54,7 +54,7 @@ def set_up(
     return Safeguards(left_out, isolation)
 
 
-def _has_policies(content: NamespaceContent, cluster: Cluster) -> bool:
+def _has_policies(content: NamespaceContent, cluster: ConnectedCluster) -> bool:
     policy_kinds = {
         (kind.group, kind.kind) for kind in cluster.kinds if unevaluated.effect_of(kind)
     }

@@ -38,7 +38,7 @@ from pytest_k8sha.experiments.backups.outcome.state import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 DRIVER = "simulated.k8sha.dev"
@@ -58,7 +58,7 @@ class InfrastructureSimulation:
     """Serves the restored ``objects``. ``omitted`` has those that the restore left out on purpose."""
 
     def __init__(
-        self, cluster: Cluster, objects: Mapping[Key, Object], omitted: Collection[Key]
+        self, cluster: ConnectedCluster, objects: Mapping[Key, Object], omitted: Collection[Key]
     ) -> None:
         self._cluster = cluster
         self._objects = objects

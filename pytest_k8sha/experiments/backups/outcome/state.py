@@ -13,7 +13,7 @@ from pytest_k8sha.core.kubernetes.storage import claims_of, storage_class_of
 from pytest_k8sha.experiments.backups.manifests.backup import Key
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 CLAIM = "PersistentVolumeClaim"
@@ -53,7 +53,7 @@ class RestoredState:
             self._by_controller[controller(obj).get("uid", "")].append(obj)
 
     @classmethod
-    def read(cls, cluster: Cluster, namespaces: Collection[str] = ()) -> RestoredState:
+    def read(cls, cluster: ConnectedCluster, namespaces: Collection[str] = ()) -> RestoredState:
         """Reads at least these namespaces; by default, all."""
         if not namespaces or len(namespaces) > _FEW_NAMESPACES:
             namespaces = [""]

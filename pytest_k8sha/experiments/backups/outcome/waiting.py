@@ -21,7 +21,7 @@ from pytest_k8sha.experiments.backups.outcome.verdicts import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.backups.manifests.backup import Key
 
@@ -35,7 +35,7 @@ _POLICY_DELAY = 3.0
 
 
 def await_outcome(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     objects: Mapping[Key, Object],
     *,
     omitted: Collection[Key] = (),
@@ -111,7 +111,7 @@ def await_outcome(
 
 
 def _revise_passes(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     findings: Mapping[Key, Finding],
     state: RestoredState,
     target: RestoreTarget,
@@ -144,7 +144,7 @@ def _revise_passes(
     return list(revised.values())
 
 
-def read_state(cluster: Cluster, namespaces: Collection[str] = ()) -> RestoredState:
+def read_state(cluster: ConnectedCluster, namespaces: Collection[str] = ()) -> RestoredState:
     """Reads a cluster whose API servers may have just restarted. Raises `WaitTimeout`."""
     return eventually(
         lambda: RestoredState.read(cluster, namespaces),

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Protocol
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.runtime.processes import Completed
 
@@ -38,7 +38,7 @@ class NodeAccess(Protocol):
         """Extracts such an archive, with its owners, modes, times and links."""
 
 
-def node_access(cluster: Cluster) -> NodeAccess | None:
+def node_access(cluster: ConnectedCluster) -> NodeAccess | None:
     """Returns None if the cluster's provider cannot reach its nodes."""
     node_files = getattr(cluster.provider, "node_files", None)
     return node_files(cluster.state) if node_files else None

@@ -15,7 +15,7 @@ from pytest_k8sha.experiments.backups.volumes import file_digests
 from pytest_k8sha.experiments.backups.volumes.node_access import node_access
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.streaming.execute import ExecResult
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.runtime.processes import Completed
@@ -48,7 +48,9 @@ sync "$2" .
 class PodDirectory:
     """Uses the node's programs where the provider can, and otherwise those of the container."""
 
-    def __init__(self, cluster: Cluster, pod: Object, path: str, container: str = "") -> None:
+    def __init__(
+        self, cluster: ConnectedCluster, pod: Object, path: str, container: str = ""
+    ) -> None:
         self._cluster = cluster
         self._pod = pod
         self._path = PurePosixPath(path)

@@ -28,7 +28,7 @@ from pytest_k8sha.experiments.connections.probing.agnhost import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
     Answers = Mapping[str, tuple[bool, bool]]
@@ -124,7 +124,7 @@ def await_answers(
 class NetworkChanges:
     """Makes the changes in a namespace of the run. ``client`` is a pod that already has its network."""
 
-    cluster: Cluster
+    cluster: ConnectedCluster
     namespace: str
     nodes: Sequence[str]
     client: Agent

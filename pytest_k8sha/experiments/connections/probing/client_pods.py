@@ -19,7 +19,7 @@ from pytest_k8sha.experiments.connections.probing.agnhost import REFUSED
 from pytest_k8sha.models.network.connectivity_matrix import ConnectionOutcome, ProbeResult
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.models.tenants.tenant import Tenant
@@ -104,7 +104,7 @@ def created(tenant: Tenant, namespace: str) -> Iterator[ClientPod]:
         yield probe
 
 
-def container_of(cluster: Cluster) -> Object:
+def container_of(cluster: ConnectedCluster) -> Object:
     """Builds the container of a probe, which only waits for commands."""
     size = {"cpu": "200m", "memory": "128Mi"}
     return {
@@ -119,7 +119,7 @@ def container_of(cluster: Cluster) -> Object:
     }
 
 
-def manifest_of(cluster: Cluster, namespace: str, labels: Mapping[str, str]) -> Object:
+def manifest_of(cluster: ConnectedCluster, namespace: str, labels: Mapping[str, str]) -> Object:
     """Builds a probe pod with a new name."""
     spec = {
         "containers": [container_of(cluster)],

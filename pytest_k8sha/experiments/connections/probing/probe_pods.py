@@ -26,7 +26,7 @@ from pytest_k8sha.experiments.connections.probing.dial import ConnectivityProber
 from pytest_k8sha.models.network.endpoints import SCTP, TCP, UDP, Address, Namespace, Pod, Service
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 DEFAULT_IMAGE = "registry.k8s.io/e2e-test-images/agnhost:2.63.0"
 """The agnhost of Kubernetes 1.36."""
@@ -63,14 +63,14 @@ class Site:
         return tuple(dict.fromkeys((*PORTS, *self.ports)))
 
 
-def image_of(cluster: Cluster) -> str:
+def image_of(cluster: ConnectedCluster) -> str:
     """The probe image: ``K8SHA_PROBE_IMAGE``, else the provider's option ``probe-image``, else the published one."""
     options = cluster.state.options
     image = options.get("probe_image") or options.get("probe-image")
     return Settings.from_environment().probe_image or str(image or DEFAULT_IMAGE)
 
 
-def ensure_image(cluster: Cluster) -> str:
+def ensure_image(cluster: ConnectedCluster) -> str:
     """Returns the probe image once every node has it. Raises `NotEvaluated`, naming the image, if it is unavailable."""
     image = image_of(cluster)
     ensure = getattr(cluster.provider, "ensure_image", None)
@@ -79,7 +79,7 @@ def ensure_image(cluster: Cluster) -> str:
     return image
 
 
-def usable_nodes(cluster: Cluster) -> list[Address]:
+def usable_nodes(cluster: ConnectedCluster) -> list[Address]:
     """The nodes that ordinary pods can run on: ready, schedulable, without a hard taint."""
     nodes = []
     for node in cluster.resource("v1", "Node").list():
@@ -89,12 +89,12 @@ def usable_nodes(cluster: Cluster) -> list[Address]:
     return sorted(nodes, key=lambda a: a.node)
 
 
-def usable_node_names(cluster: Cluster) -> list[str]:
+def usable_node_names(cluster: ConnectedCluster) -> list[str]:
     """Returns the names of the `usable_nodes`. Raises `NotEvaluated` if there is none."""
     return [address.node for address in _require_nodes(cluster, usable_nodes(cluster))]
 
 
-def _require_nodes(cluster: Cluster, nodes: Sequence[Address]) -> list[Address]:
+def _require_nodes(cluster: ConnectedCluster, nodes: Sequence[Address]) -> list[Address]:
     if not nodes:
         raise NotEvaluated(f"cluster {cluster.name} has no node that an ordinary pod can run on")
     return list(nodes)
@@ -113,7 +113,7 @@ class ProbePods:
     """Ready probe pods. ``pods`` is keyed by namespace. ``host`` lists the hostNetwork pods, which represent
     destinations outside the cluster."""
 
-    cluster: Cluster
+    cluster: ConnectedCluster
     mark: str
     nodes: list[Address]
     namespaces: dict[str, Namespace]
@@ -163,7 +163,7 @@ class ProbePods:
 
 
 def prepare(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     sites: Sequence[Site],
     *,
     host_site: str = "",
@@ -284,7 +284,7 @@ def _sctp_container(image: str) -> dict[str, Any]:
 
 
 def _await(
-    cluster: Cluster, mark: str, namespaces: Collection[str], count: int, image: str
+    cluster: ConnectedCluster, mark: str, namespaces: Collection[str], count: int, image: str
 ) -> list[dict[str, Any]]:
     """Waits until ``count`` pods with this mark are ready, and returns them sorted by name. Raises `NotEvaluated`."""
 
@@ -313,7 +313,7 @@ def _await(
     return sorted(ready, key=name_of)
 
 
-def _await_first_answer(cluster: Cluster, pod: Pod, image: str) -> None:
+def _await_first_answer(cluster: ConnectedCluster, pod: Pod, image: str) -> None:
     """Waits for the first response. Raises `NotEvaluated` if the process exited after being briefly ready. The survey
     reports any other failure to respond."""
     agent = Agent(cluster.client, pod, CONTROL)

@@ -19,7 +19,7 @@ from pytest_k8sha.models.network.endpoints import TCP, Address, Namespace, Pod
 from pytest_k8sha.models.workloads import ports as pod_ports
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.connections.reach.attempts import ConnectionAttempt
     from pytest_k8sha.experiments.connections.reach.targets import Destination, ReadyPods
@@ -30,7 +30,7 @@ DISCARD = 9
 
 
 def require_sending(
-    cluster: Cluster, rules: Rules, sender: sources.Sender, retry_timeout: float
+    cluster: ConnectedCluster, rules: Rules, sender: sources.Sender, retry_timeout: float
 ) -> None:
     """Waits until the sender connects to something that the policies allow."""
     peers = list(_allowed_peers(cluster, rules, sender.pod))
@@ -58,7 +58,9 @@ def require_sending(
         )
 
 
-def _allowed_peers(cluster: Cluster, rules: Rules, source: Pod) -> Iterator[tuple[str, int]]:
+def _allowed_peers(
+    cluster: ConnectedCluster, rules: Rules, source: Pod
+) -> Iterator[tuple[str, int]]:
     """Yields a DNS server, a pod of the source's namespace and the API server, as far as the policies allow them."""
     evaluator = rules.evaluator()
     for namespace, selector in (("kube-system", "k8s-app=kube-dns"), (source.namespace.name, None)):
@@ -73,7 +75,9 @@ def _allowed_peers(cluster: Cluster, rules: Rules, source: Pod) -> Iterator[tupl
         yield api["clusterIP"], api_port["port"]
 
 
-def _servers(cluster: Cluster, name: str, selector: str | None) -> Iterator[tuple[Pod, int]]:
+def _servers(
+    cluster: ConnectedCluster, name: str, selector: str | None
+) -> Iterator[tuple[Pod, int]]:
     """Yields each declared TCP port of the ready pods of a namespace."""
     namespace = Namespace.of(cluster.snapshot.namespace(name))
     for obj in filter(is_serving, cluster.resource("v1", "Pod").list(name, labels=selector)):
@@ -83,7 +87,7 @@ def _servers(cluster: Cluster, name: str, selector: str | None) -> Iterator[tupl
 
 
 def require_answering(
-    cluster: Cluster, target: ReadyPods, destinations: Sequence[Destination]
+    cluster: ConnectedCluster, target: ReadyPods, destinations: Sequence[Destination]
 ) -> None:
     """Requires that the target's pods are still ready, and that each of its ports accepts somebody's connections."""
     for obj in target.objects:
@@ -110,7 +114,7 @@ def _readiness_ports(pod: Object) -> set[int]:
     return pod_ports.probed({key: each.get(key) for key in keys} for each in containers)
 
 
-def _require_listening(cluster: Cluster, pod: Pod, port: int) -> None:
+def _require_listening(cluster: ConnectedCluster, pod: Pod, port: int) -> None:
     """Connects to the pod's address from inside it, which no policy blocks."""
     if not sources.may_enter(cluster, pod.namespace.name):
         raise Inconclusive(

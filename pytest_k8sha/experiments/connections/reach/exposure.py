@@ -12,12 +12,12 @@ from pytest_k8sha.models.network.endpoints import Pod, Service
 from pytest_k8sha.models.routes import routes
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 
 def of_ports(
-    cluster: Cluster, target: Object, pods: list[Object], ports: set[tuple[Pod, int]]
+    cluster: ConnectedCluster, target: Object, pods: list[Object], ports: set[tuple[Pod, int]]
 ) -> Iterator[str]:
     """Describes each host port, Service and route that leads to one of these ports of the target's pods."""
     numbers = {number for _, number in ports}

@@ -21,7 +21,7 @@ from pytest_k8sha.models.network.reachability import Reachability
 if TYPE_CHECKING:
     from contextlib import ExitStack
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.models.network.connectivity_matrix import ProbeResult
@@ -139,12 +139,12 @@ def _text(labels: Labels) -> str:
     return ",".join(f"{key}={value}" for key, value in sorted(labels.items()))
 
 
-def may_enter(cluster: Cluster, namespace: str) -> bool:
+def may_enter(cluster: ConnectedCluster, namespace: str) -> bool:
     """Whether pods may get an ephemeral container. It cannot be removed, so other people's pods get none."""
     return cluster.state.made or cluster.guard.owns(namespace)
 
 
-def inside(cluster: Cluster, pod: Pod) -> Sender:
+def inside(cluster: ConnectedCluster, pod: Pod) -> Sender:
     """Returns a sender in a running pod: an ephemeral container, which later calls use again."""
     namespace = pod.namespace.name
     if not may_enter(cluster, namespace):

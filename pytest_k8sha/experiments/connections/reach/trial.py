@@ -31,7 +31,7 @@ from pytest_k8sha.models.rbac.request_names import require_namespace
 from pytest_k8sha.models.tenants.tenant import Tenant
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.methods.reach_spec import ReachSpec
     from pytest_k8sha.clusters.verbs.references import Reference
     from pytest_k8sha.core.assertions.answers import ReachResult
@@ -43,7 +43,7 @@ ADDON_DELAY = 5.0
 """Seconds for an add-on to apply its policies. Their outcome is unknown, so it cannot be waited for."""
 
 
-def can_reach(cluster: Cluster, spec: ReachSpec) -> ReachResult:
+def can_reach(cluster: ConnectedCluster, spec: ReachSpec) -> ReachResult:
     """Implements `Cluster.can_reach` and `Tenant.can_reach`."""
     port = _valid_port(spec.port)
     target_object = _find(cluster, spec.target, spec.namespace, "namespace")
@@ -68,7 +68,7 @@ def can_reach(cluster: Cluster, spec: ReachSpec) -> ReachResult:
 
 
 def _measure(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     rules: Rules,
     source: Tenant | targets.ReadyPods,
     senders: Sequence[sources.Sender],
@@ -132,7 +132,7 @@ def _valid_port(port: int | str) -> int | str:
     return int(port)
 
 
-def _find(cluster: Cluster, reference: Reference, namespace: str, argument: str) -> Object:
+def _find(cluster: ConnectedCluster, reference: Reference, namespace: str, argument: str) -> Object:
     """Returns an end of the connection. ``argument`` is the parameter for its namespace."""
     if not isinstance(reference, str | dict):
         raise UsageError(
@@ -156,7 +156,7 @@ def _find(cluster: Cluster, reference: Reference, namespace: str, argument: str)
     return name.get()
 
 
-def _await_ready(cluster: Cluster, obj: Object, timeout: float) -> targets.ReadyPods:
+def _await_ready(cluster: ConnectedCluster, obj: Object, timeout: float) -> targets.ReadyPods:
     def has_ready_pods(current: Object) -> list[Object]:
         return list(filter(is_serving, pods_of(cluster.client, current)))
 

@@ -11,7 +11,7 @@ from pytest_k8sha.core.errors import EnvironmentFailure, ImpactRefused, K8shaErr
 from pytest_k8sha.core.model import Impact
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 
 class SwitchRefused(K8shaError):
@@ -82,7 +82,7 @@ class Pointed:
 class Guarded:
     """Passes on commands only if every cluster's impact ceiling allows disruption: a switch moves its users."""
 
-    def __init__(self, inner: Mechanism, clusters: Mapping[str, Cluster]) -> None:
+    def __init__(self, inner: Mechanism, clusters: Mapping[str, ConnectedCluster]) -> None:
         self._inner = inner
         self._clusters = clusters
 

@@ -22,11 +22,13 @@ from pytest_k8sha.experiments.failover.plan import Patched, Plan, Records, insta
 if TYPE_CHECKING:
     from contextlib import AbstractContextManager
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.experiments.failover.mechanisms.base import Mechanism
 
 
-def mechanism(plan: Plan, folder: Path, clusters: Mapping[str, Cluster] | None = None) -> Mechanism:
+def mechanism(
+    plan: Plan, folder: Path, clusters: Mapping[str, ConnectedCluster] | None = None
+) -> Mechanism:
     """Returns the mechanism of a plan in ``folder``. Of the built-in kinds, only ``object`` needs ``clusters``.
 
     Raises `UsageError` if something that the kind needs is missing.
@@ -48,7 +50,9 @@ def mechanism(plan: Plan, folder: Path, clusters: Mapping[str, Cluster] | None =
     return installed_kinds()[name].create(settings, plan, folder, clusters or {})
 
 
-def example_service(clusters: Mapping[str, Cluster], folder: Path) -> AbstractContextManager[Path]:
+def example_service(
+    clusters: Mapping[str, ConnectedCluster], folder: Path
+) -> AbstractContextManager[Path]:
     """Runs the example service of the reference mechanism during a ``with`` block, and yields the path of its plan."""
     example = installed_kinds()["gate"].example
     assert example is not None  # noqa: S101 - the built-in system provides it
@@ -58,7 +62,7 @@ def example_service(clusters: Mapping[str, Cluster], folder: Path) -> AbstractCo
 class ObjectPatch(Pointed):
     """Switches by patching a field of a Kubernetes object, from which a controller reads the active member."""
 
-    def __init__(self, keys: Patched, names: list[str], cluster: Cluster) -> None:
+    def __init__(self, keys: Patched, names: list[str], cluster: ConnectedCluster) -> None:
         super().__init__(names)
         self._config = keys
         self._cluster = cluster

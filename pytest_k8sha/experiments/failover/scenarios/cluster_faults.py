@@ -26,7 +26,7 @@ from pytest_k8sha.experiments.faults.spec import COMPONENTS, Choice, ExperimentS
 from pytest_k8sha.experiments.probes.outage import Fault
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.experiments.failover.plan import FailoverMember, Loss
 
 TIMEOUT = 30.0
@@ -88,7 +88,7 @@ class ClusterLossExperiment(Experiment):
 
 
 def experiment(
-    cluster: Cluster, member: FailoverMember, part: ClusterPart, folder: Path
+    cluster: ConnectedCluster, member: FailoverMember, part: ClusterPart, folder: Path
 ) -> ClusterLossExperiment:
     """Returns the experiment that makes a part of a cluster fail. ``folder`` contains the plan file.
 
@@ -118,7 +118,7 @@ class SiteEngine(MembersEngine):
     name = "site"
 
     def __init__(
-        self, cluster: Cluster, part: ClusterPart, losses: Mapping[str, Loss], folder: Path
+        self, cluster: ConnectedCluster, part: ClusterPart, losses: Mapping[str, Loss], folder: Path
     ) -> None:
         super().__init__(cluster)
         self._part = part

@@ -30,7 +30,7 @@ from pytest_k8sha.experiments.failover.scenarios.traffic import Traffic
 from pytest_k8sha.experiments.probes.outage import Fault
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.experiments.failover.mechanisms.base import Mechanism, Status
     from pytest_k8sha.experiments.failover.scenarios.cluster_faults import (
         ClusterLossExperiment,
@@ -52,14 +52,16 @@ class DrillEnvironment:
         assert failover.mechanism.status().active == failover.primary
     """
 
-    clusters: Mapping[str, Cluster]
+    clusters: Mapping[str, ConnectedCluster]
     plan: Plan
     mechanism: Mechanism
     path: Path
     folder: Path
 
     @classmethod
-    def open(cls, fleet: Mapping[str, Cluster], path: Path, folder: Path) -> DrillEnvironment:
+    def open(
+        cls, fleet: Mapping[str, ConnectedCluster], path: Path, folder: Path
+    ) -> DrillEnvironment:
         """Loads the plan at ``path``.
 
         Raises `FileProblems` if it is invalid, and what `distinct` raises if two members may be the same cluster: a
@@ -221,7 +223,7 @@ def back(plan: Plan, how: Mechanism) -> Failback:
     return Failback(Fault("failback", ordered_at, clock.now()), refusal)
 
 
-def home(path: Path, clusters: Mapping[str, Cluster] | None = None) -> None:
+def home(path: Path, clusters: Mapping[str, ConnectedCluster] | None = None) -> None:
     """Fails back to the primary of the plan at ``path``, unless it is active. ``clusters`` is as for `mechanism`.
 
     Raises the same as `back`, and `FileProblems` and `MechanismFailed`.

@@ -17,7 +17,7 @@ from pytest_k8sha.experiments.failover.scenarios.traffic import forget
 from pytest_k8sha.experiments.probes.target import Target
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.experiments.failover.plan import Service
 
 STARTUP_TIMEOUT = 30.0
@@ -26,7 +26,7 @@ _PAYLOAD = b"azhzaGE="
 _REQUEST_TIMEOUT = 10.0
 
 
-def missing_ledger(service: Service, cluster: Cluster) -> str:
+def missing_ledger(service: Service, cluster: ConnectedCluster) -> str:
     """Returns why the service gets only reads; empty if it has a ledger.
 
     The test write stays in the journal of ``cluster`` until it is deleted, or known not to be stored. Raises

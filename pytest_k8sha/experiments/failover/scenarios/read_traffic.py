@@ -25,7 +25,7 @@ from pytest_k8sha.experiments.probes.target import Target
 from pytest_k8sha.experiments.writes.data_loss.split_brain import AcknowledgedWrite
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.experiments.failover.plan import Plan
 
 STREAK = 20
@@ -44,7 +44,9 @@ class ReadTraffic(Traffic):
     Entering raises `Inconclusive` if the service does not respond reliably.
     """
 
-    def __init__(self, plan: Plan, mechanism: Mechanism, folder: Path, cluster: Cluster) -> None:
+    def __init__(
+        self, plan: Plan, mechanism: Mechanism, folder: Path, cluster: ConnectedCluster
+    ) -> None:
         super().__init__(plan.service, {}, folder, cluster)
         self._plan = plan
         self._mechanism = mechanism

@@ -24,7 +24,7 @@ from pytest_k8sha.experiments.writes.data_loss.split_brain import AcknowledgedWr
 from pytest_k8sha.experiments.writes.data_loss.stores import HttpStore
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.experiments.failover.plan import Service
     from pytest_k8sha.experiments.probes.interval import Interval
     from pytest_k8sha.experiments.probes.outage import Fault, Outage
@@ -113,7 +113,7 @@ class Traffic:
     service: Service
     beside: Mapping[str, str]
     folder: Path
-    cluster: Cluster
+    cluster: ConnectedCluster
     book: str = field(default_factory=lambda: nonce("trial"))
     """The name under which the service stores the users' records."""
     _stack: ExitStack = field(default_factory=ExitStack)

@@ -12,7 +12,7 @@ from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
 from pytest_k8sha.core.kubernetes.selectors import selects
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
@@ -28,7 +28,7 @@ def require_survivor(workload: str, pods: Sequence[Object], hit: Sequence[Object
         )
 
 
-def evicted_at_once(cluster: Cluster, pods: Sequence[Object]) -> Sequence[Object]:
+def evicted_at_once(cluster: ConnectedCluster, pods: Sequence[Object]) -> Sequence[Object]:
     """Returns those of a workload's pods on one node that a drain evicts before any replacement is ready."""
     namespace = pods[0]["metadata"]["namespace"]
     allowed = len(pods)

@@ -13,7 +13,7 @@ from pytest_k8sha.experiments.faults.namespaces import UNSET, moved, target_name
 from pytest_k8sha.models.workloads.namespaces import is_system
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.experiments.faults.engines.registry import Engines
     from pytest_k8sha.experiments.faults.spec import ExperimentSpec
 
@@ -32,7 +32,7 @@ class ExperimentScope:
     has_targets: Callable[[ExperimentSpec], bool]
 
     @classmethod
-    def of(cls, cluster: Cluster, engines: Engines) -> ExperimentScope:
+    def of(cls, cluster: ConnectedCluster, engines: Engines) -> ExperimentScope:
         """Returns the scope of the running test, once the workloads that it has applied are ready."""
 
         def has_targets(experiment: ExperimentSpec) -> bool:

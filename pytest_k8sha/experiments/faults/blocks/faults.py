@@ -43,7 +43,7 @@ from pytest_k8sha.experiments.traffic.service_route import await_termination
 from pytest_k8sha.models.nodes.node_roles import is_control_plane
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.faults.experiment import Experiment
     from pytest_k8sha.experiments.traffic.traffic import Traffic
@@ -61,7 +61,7 @@ class WorkloadFaults:
     """See `pytest_k8sha.clusters.methods.fault_blocks.FaultBlocks`. The nodes at which ``traffic`` enters are
     spared."""
 
-    cluster: Cluster
+    cluster: ConnectedCluster
     traffic: Sequence[Traffic]
     is_block_empty: bool = False
     """Whether the test does nothing during the fault."""

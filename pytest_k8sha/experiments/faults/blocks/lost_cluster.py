@@ -19,7 +19,7 @@ from pytest_k8sha.experiments.probes.cluster_health.control_plane import age, se
 from pytest_k8sha.experiments.probes.fault_events import FaultEvent, announced
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.providers.base import Faults
     from pytest_k8sha.core.kubernetes.objects import Object
 
@@ -34,7 +34,7 @@ RESTART_TIMEOUT = 360.0
 
 
 @contextmanager
-def frozen(cluster: Cluster) -> Iterator[FaultEvent]:
+def frozen(cluster: ConnectedCluster) -> Iterator[FaultEvent]:
     """Freezes the cluster during the block. Raises `Inconclusive` if its API server still answers."""
     faults = cluster.provider.faults(cluster.state)
     if not isinstance(faults, SupportsFreezeNodes):
@@ -59,7 +59,7 @@ def frozen(cluster: Cluster) -> Iterator[FaultEvent]:
             _await_health(cluster, [name_of(node) for node in nodes if is_ready(node)])
 
 
-def can_freeze(cluster: Cluster) -> bool:
+def can_freeze(cluster: ConnectedCluster) -> bool:
     """Whether the provider can freeze the cluster, and its impact ceiling allows that."""
     if cluster.ceiling < Impact.DISRUPT:
         return False
@@ -67,7 +67,7 @@ def can_freeze(cluster: Cluster) -> bool:
 
 
 @contextmanager
-def briefly_frozen(cluster: Cluster) -> Iterator[None]:
+def briefly_frozen(cluster: ConnectedCluster) -> Iterator[None]:
     """Freezes a cluster that `can_freeze` during a short block. The running measurements are not told."""
     nodes = cluster.resource("v1", "Node").list()
     with ClusterLock(cluster, "freeze", READY_TIMEOUT), _nodes_frozen(cluster, nodes):
@@ -75,7 +75,7 @@ def briefly_frozen(cluster: Cluster) -> Iterator[None]:
 
 
 @contextmanager
-def _nodes_frozen(cluster: Cluster, nodes: list[Object]) -> Iterator[None]:
+def _nodes_frozen(cluster: ConnectedCluster, nodes: list[Object]) -> Iterator[None]:
     faults = cast("Faults", cluster.provider.faults(cluster.state))
     journal = cluster.guard.journal
     entry = 0
@@ -92,7 +92,7 @@ def _nodes_frozen(cluster: Cluster, nodes: list[Object]) -> Iterator[None]:
             journal.gone([entry])
 
 
-def _require_silence(cluster: Cluster) -> None:
+def _require_silence(cluster: ConnectedCluster) -> None:
     with suppress(TransportError):
         cluster.client.request("GET", "/version", timeout=0.5)
         raise Inconclusive(
@@ -100,7 +100,7 @@ def _require_silence(cluster: Cluster) -> None:
         )
 
 
-def _thaw(cluster: Cluster, faults: Faults, nodes: list[str]) -> None:
+def _thaw(cluster: ConnectedCluster, faults: Faults, nodes: list[str]) -> None:
     try:
         parallel_map(faults.resume_heartbeat, nodes, workers=None)
         eventually(lambda: cluster.client.request("GET", "/readyz", timeout=5.0), timeout=30.0)
@@ -108,7 +108,7 @@ def _thaw(cluster: Cluster, faults: Faults, nodes: list[str]) -> None:
         faults.heal()  # it repairs everything, but takes much longer
 
 
-def _await_health(cluster: Cluster, nodes: list[str]) -> None:
+def _await_health(cluster: ConnectedCluster, nodes: list[str]) -> None:
     """Waits until pods can be scheduled and started again. Just after a freeze, every status is stale."""
     thawed_at = eventually(lambda: server_time(cluster), timeout=READY_TIMEOUT)
     leases = cluster.resource("coordination.k8s.io/v1", "Lease")

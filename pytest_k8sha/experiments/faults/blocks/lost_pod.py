@@ -18,7 +18,7 @@ from pytest_k8sha.experiments.faults.engine import Observation, Plan
 from pytest_k8sha.experiments.faults.engines.pods import PodsEngine
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 INVALID_IMAGE = "k8sha-pod-lost:"
@@ -28,7 +28,7 @@ INVALID_IMAGE = "k8sha-pod-lost:"
 class LostPodEngine(PodsEngine):
     """The engine of an experiment whose only target is ``pod``."""
 
-    def __init__(self, cluster: Cluster, pod: Object) -> None:
+    def __init__(self, cluster: ConnectedCluster, pod: Object) -> None:
         super().__init__(cluster)
         pod_storage.require_replaceable(pod)
         self._pod = pod

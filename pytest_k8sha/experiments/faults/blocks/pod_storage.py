@@ -9,7 +9,7 @@ from pytest_k8sha.core.errors import ApiError, UsageError
 from pytest_k8sha.core.kubernetes.owners import controller, is_mirror_pod
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 
@@ -33,7 +33,7 @@ def require_replaceable(pod: Object) -> None:
         )
 
 
-def discard(cluster: Cluster, pod: Object) -> None:
+def discard(cluster: ConnectedCluster, pod: Object) -> None:
     """Deletes a pod whose containers have stopped, so that its controller replaces it."""
     meta = pod["metadata"]
     with ApiError.suppress(404, 409):  # it has been replaced already

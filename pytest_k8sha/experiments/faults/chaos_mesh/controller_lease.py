@@ -19,7 +19,7 @@ from pytest_k8sha.experiments.probes.cluster_health.control_plane import age, se
 if TYPE_CHECKING:
     from datetime import datetime
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.resources import Resource
 
 LEASE = "chaos-mesh"
@@ -27,7 +27,7 @@ STALE_AFTER = 6.0
 """Seconds without a renewal after which no controller is active. The leader renews its Lease every two seconds."""
 
 
-def inactive_reason(cluster: Cluster) -> str:
+def inactive_reason(cluster: ConnectedCluster) -> str:
     """Explains why no controller is active. Empty if one is, or if that is unknown.
 
     Raises `TransportError`, or an `ApiError` other than 403.
@@ -35,13 +35,13 @@ def inactive_reason(cluster: Cluster) -> str:
     return _leadership(cluster, release=False)
 
 
-def release_stale_lease(cluster: Cluster) -> str:
+def release_stale_lease(cluster: ConnectedCluster) -> str:
     """Like `inactive_reason`, but also releases the Lease of a terminated controller, as a graceful shutdown would. The
     next controller then acquires it within seconds."""
     return _leadership(cluster, release=True)
 
 
-def leading_since(cluster: Cluster) -> datetime | None:
+def leading_since(cluster: ConnectedCluster) -> datetime | None:
     """Returns when the current controller became active, or None if that is unknown. Raises as `inactive_reason`
     does."""
     with suppress(NotEvaluated), ApiError.suppress(403):
@@ -86,7 +86,7 @@ def has_ended(lease: Mapping[str, Any], pods: Iterable[Mapping[str, Any]]) -> bo
     return True
 
 
-def _leadership(cluster: Cluster, *, release: bool) -> str:
+def _leadership(cluster: ConnectedCluster, *, release: bool) -> str:
     """Returns why no controller is active; empty if one is, or if that is unknown. With ``release``, also clears the
     holder of a stale Lease whose process has ended."""
     try:
@@ -123,5 +123,5 @@ def _leadership(cluster: Cluster, *, release: bool) -> str:
     return installation.health or reason
 
 
-def _leases(cluster: Cluster) -> Resource:
+def _leases(cluster: ConnectedCluster) -> Resource:
     return cluster.resource("coordination.k8s.io/v1", "Lease")

@@ -26,7 +26,7 @@ from pytest_k8sha.experiments.faults.effects.meters import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import EmbeddedExperiment
     from pytest_k8sha.experiments.faults.spec import Measure
@@ -40,7 +40,7 @@ MIN_DELAY = 0.01
 
 
 def meter(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     part: EmbeddedExperiment,
     pods: Sequence[Object],
     count: int | None = None,
@@ -78,7 +78,7 @@ def meter(
 
 
 def meters_of(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     experiments: Sequence[tuple[EmbeddedExperiment, Sequence[Object]]],
     fitting: Sequence[Sequence[Object]],
     far: Mapping[int, Sequence[Object]],
@@ -106,7 +106,7 @@ def meters_of(
     return meters
 
 
-def custom_meter(cluster: Cluster, measure: Measure, hit: Collection[Object]) -> Meter:
+def custom_meter(cluster: ConnectedCluster, measure: Measure, hit: Collection[Object]) -> Meter:
     """Returns a meter for the user's command. If a selector chooses the pod, a target of the fault is preferred,
     because the effect shows there.
 
@@ -134,7 +134,9 @@ def custom_meter(cluster: Cluster, measure: Measure, hit: Collection[Object]) ->
     return Commands(cluster, [command], measure.effect, by=measure.by)
 
 
-def _slower(cluster: Cluster, pods: Sequence[Object], delay: str, **where: Any) -> Meter | None:
+def _slower(
+    cluster: ConnectedCluster, pods: Sequence[Object], delay: str, **where: Any
+) -> Meter | None:
     """Returns the meter of a delay.
 
     Requires responses to be slower by at least half of the delay. Returns None if the delay is too short to detect.
@@ -145,7 +147,7 @@ def _slower(cluster: Cluster, pods: Sequence[Object], delay: str, **where: Any) 
     return None
 
 
-def _http(cluster: Cluster, spec: Object, pods: Sequence[Object]) -> Meter | None:
+def _http(cluster: ConnectedCluster, spec: Object, pods: Sequence[Object]) -> Meter | None:
     """Returns the meter of an HTTPChaos; None if no GET request is sure to be affected.
 
     Probes any path that matches the pattern, since a 404 is aborted or delayed like any other response. An invented
@@ -166,7 +168,7 @@ def _http(cluster: Cluster, spec: Object, pods: Sequence[Object]) -> Meter | Non
     return Proxied(cluster, pods, "answers otherwise", port=port, path=path)
 
 
-def _clocks(cluster: Cluster, spec: Object, pods: Sequence[Object]) -> Meter | None:
+def _clocks(cluster: ConnectedCluster, spec: Object, pods: Sequence[Object]) -> Meter | None:
     """Returns the meter of a TimeChaos. None if the offset is too small, or if an affected container has no port."""
     offset = _seconds(spec.get("timeOffset", ""))
     servers = {}
@@ -181,7 +183,7 @@ def _clocks(cluster: Cluster, spec: Object, pods: Sequence[Object]) -> Meter | N
     return Clocks(cluster, servers, offset)
 
 
-def _stress(cluster: Cluster, spec: Object, pods: Sequence[Object]) -> Meter | None:
+def _stress(cluster: ConnectedCluster, spec: Object, pods: Sequence[Object]) -> Meter | None:
     """Returns the meter of a StressChaos.
 
     Requires the effect of every stressor. Returns None if any of them cannot be measured.

@@ -47,7 +47,7 @@ from pytest_k8sha.experiments.faults.effects.meters import (
 from pytest_k8sha.experiments.faults.engine import Candidates, Observation, Plan, Target
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.faults.effects.meters import Meter
     from pytest_k8sha.experiments.faults.spec import ExperimentSpec
@@ -69,7 +69,7 @@ class ChaosMesh:
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: ConnectedCluster,
         *,
         meter: Meter | None = None,
         tell: Callable[[RecoveryStep], None] | None = None,

@@ -49,7 +49,7 @@ from pytest_k8sha.experiments.faults.terms import TOUCHED
 if TYPE_CHECKING:
     from datetime import datetime
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.experiments.faults.chaos_mesh.manifest import MeshObject
@@ -333,7 +333,7 @@ def undo_entry(mesh: MeshObject, name: str, pods: Collection[str] = ()) -> dict[
     return {"of": MESH, **reference, "pods": sorted(pods), "kinds": list(mesh.starts)}
 
 
-def take_back(cluster: Cluster, undo_spec: Mapping[str, Any]) -> str:
+def take_back(cluster: ConnectedCluster, undo_spec: Mapping[str, Any]) -> str:
     """The undo handler for Chaos Mesh. Returns the steps that it ran. Raises `NotUndone` or `TransportError`."""
     kind = str(undo_spec["kind"])
     namespace = str(undo_spec["namespace"])

@@ -16,7 +16,7 @@ from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 LABELS = "app.kubernetes.io/name=chaos-mesh"
@@ -71,14 +71,14 @@ class Installation:
         return f"the Chaos Mesh controller in namespace {self.namespace} has {count}"
 
 
-def is_installed(cluster: Cluster) -> bool:
+def is_installed(cluster: ConnectedCluster) -> bool:
     """Whether the cluster serves the kinds of Chaos Mesh. Its controller may be missing or unhealthy."""
     return any(
         kind.kind == "PodChaos" and kind.api_version == API_VERSION for kind in cluster.kinds
     )
 
 
-def find(cluster: Cluster) -> Installation:
+def find(cluster: ConnectedCluster) -> Installation:
     """Reads the installation. Raises `NotEvaluated` if Chaos Mesh is not installed, `ApiError` or `TransportError`."""
     if not is_installed(cluster):
         raise NotEvaluated(
@@ -102,14 +102,14 @@ def find(cluster: Cluster) -> Installation:
     )
 
 
-def _how_to_install(cluster: Cluster) -> str:
+def _how_to_install(cluster: ConnectedCluster) -> str:
     return (
         f"add the key chaos_mesh to a kind cluster, as in {cluster.name}=kind,chaos_mesh=true; "
         "on other clusters, install its Helm chart"
     )
 
 
-def find_controller(cluster: Cluster) -> Object | None:
+def find_controller(cluster: ConnectedCluster) -> Object | None:
     """Returns the Deployment of the controller manager, in any namespace."""
     deployments = cluster.resource("apps/v1", "Deployment").list(
         labels=f"{LABELS},{COMPONENT}={CONTROLLER}"
@@ -132,7 +132,7 @@ def environment_of(deployment: Mapping[str, Any]) -> dict[str, str]:
     return variables
 
 
-def controllers(cluster: Cluster, namespace: str) -> list[dict[str, Any]]:
+def controllers(cluster: ConnectedCluster, namespace: str) -> list[dict[str, Any]]:
     """Returns the pods of the controller manager."""
     return cluster.resource("v1", "Pod").list(
         namespace, labels=f"{LABELS},{COMPONENT}={CONTROLLER}"
@@ -163,7 +163,7 @@ def rights(
 
 
 def usable(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     name: str,
     kind: str,
     namespace: str,
@@ -208,14 +208,14 @@ def usable(
     return installation
 
 
-def _is_open(cluster: Cluster, namespace: str) -> bool:
+def _is_open(cluster: ConnectedCluster, namespace: str) -> bool:
     """Whether a namespace has the annotation that allows faults in it."""
     return (
         annotations_of(cluster.resource("v1", "Namespace").get(namespace)).get(ALLOWED) == "enabled"
     )
 
 
-def _may(cluster: Cluster, verb: str, resource: str, namespace: str) -> bool:
+def _may(cluster: ConnectedCluster, verb: str, resource: str, namespace: str) -> bool:
     """Whether the current user may use a verb on a resource of Chaos Mesh. An empty ``namespace`` means all."""
     spec = {
         "resourceAttributes": {

@@ -13,7 +13,7 @@ from pytest_k8sha.experiments.faults.chaos_mesh.single_fault import SingleFault
 from pytest_k8sha.experiments.faults.effects.reachability import Reachability
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.providers.base import Address
     from pytest_k8sha.core.kubernetes.objects import Object
 
@@ -53,7 +53,7 @@ def external_targets(addresses: Sequence[Address], service_ips: Collection[str])
 class MeshPartitioner:
     """Implements `pytest_k8sha.experiments.faults.engines.partition.Partitioner`."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: ConnectedCluster) -> None:
         self._cluster = cluster
         self._faults: dict[str, SingleFault] = {}
         self._probes: dict[str, Reachability] = {}

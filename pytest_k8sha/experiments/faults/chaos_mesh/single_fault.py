@@ -12,7 +12,7 @@ from pytest_k8sha.experiments.faults.engine import Observation, Plan
 from pytest_k8sha.experiments.faults.manifests import spec_from_manifest
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 INJECTION_TIMEOUT = 45.0
@@ -32,7 +32,9 @@ class _MeasuredByCaller:
 class SingleFault:
     """A fault of ``kind`` with this ``spec``, which has no selector. It is journalled and undone like a manifest."""
 
-    def __init__(self, cluster: Cluster, pod: Object, kind: str, spec: dict[str, Any]) -> None:
+    def __init__(
+        self, cluster: ConnectedCluster, pod: Object, kind: str, spec: dict[str, Any]
+    ) -> None:
         namespace = pod["metadata"]["namespace"]
         name = pod["metadata"]["name"]
         manifest = {

@@ -28,7 +28,7 @@ from pytest_k8sha.experiments.faults.effects.meters import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.faults.engine import Observation
 
@@ -193,7 +193,7 @@ class Proxied(BeforeAfterMeter):
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: ConnectedCluster,
         pods: Sequence[Object],
         effect: Effect,
         *,
@@ -306,7 +306,12 @@ class Commands(BeforeAfterMeter):
     """
 
     def __init__(
-        self, cluster: Cluster, commands: Sequence[Command], effect: Effect, *, by: float = 0.0
+        self,
+        cluster: ConnectedCluster,
+        commands: Sequence[Command],
+        effect: Effect,
+        *,
+        by: float = 0.0,
     ) -> None:
         super().__init__(effect, by=by)
         self._cluster = cluster
@@ -319,7 +324,7 @@ class Commands(BeforeAfterMeter):
         return run(self._cluster, self._commands[name])
 
 
-def run(cluster: Cluster, command: Command) -> AttemptResult:
+def run(cluster: ConnectedCluster, command: Command) -> AttemptResult:
     """Runs a command in a pod. Raises `Inconclusive` if it cannot be run or does not finish in time."""
     pod = command.pod
     namespace = command.namespace

@@ -22,7 +22,7 @@ from pytest_k8sha.experiments.faults.effects.meters import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.experiments.faults.engine import Observation
 
 MIN_OFFSET = 3.0
@@ -33,7 +33,9 @@ class Clocks(TargetsMeter):
     """Checks that each server's clock has shifted by ``offset`` seconds relative to this machine, within 50 %.
     ``servers`` maps a pod, ``NAMESPACE/NAME``, to the ports to query."""
 
-    def __init__(self, cluster: Cluster, servers: Mapping[str, list[int]], offset: float) -> None:
+    def __init__(
+        self, cluster: ConnectedCluster, servers: Mapping[str, list[int]], offset: float
+    ) -> None:
         self._cluster = cluster
         self._offset = offset
         self._endpoints = [(pod, port) for pod, ports in servers.items() for port in ports]

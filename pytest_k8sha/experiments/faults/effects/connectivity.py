@@ -17,7 +17,7 @@ from pytest_k8sha.experiments.faults.effects.before_after import (
 from pytest_k8sha.experiments.faults.effects.meters import name_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 
@@ -86,7 +86,7 @@ class Paths(BeforeAfterMeter):
     """Checks that connections which worked before the fault now fail. Nothing is installed in the pods: the first
     command that succeeds on a path is used for all later attempts."""
 
-    def __init__(self, cluster: Cluster, paths: Sequence[Path]) -> None:
+    def __init__(self, cluster: ConnectedCluster, paths: Sequence[Path]) -> None:
         super().__init__("fails")
         self._cluster = cluster
         self._paths = {str(path): path for path in paths}

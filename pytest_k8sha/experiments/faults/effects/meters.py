@@ -18,7 +18,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.faults.engine import Observation
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 
@@ -42,7 +42,7 @@ def name_of(pod: Object) -> str:
     return f"{pod['metadata']['namespace']}/{pod['metadata']['name']}"
 
 
-def _current(cluster: Cluster, pod: Object) -> Object:
+def _current(cluster: ConnectedCluster, pod: Object) -> Object:
     """Returns the pod that has this name now; empty if there is none."""
     return (
         cluster.resource("v1", "Pod").find(pod["metadata"]["name"], pod["metadata"]["namespace"])
@@ -91,7 +91,9 @@ class Identities:
     """Checks by UID that killed pods are deleted or terminating. If the victims are not known in advance, ``count`` of
     the pods are enough. The default is all of them."""
 
-    def __init__(self, cluster: Cluster, pods: Sequence[Object], count: int | None = None) -> None:
+    def __init__(
+        self, cluster: ConnectedCluster, pods: Sequence[Object], count: int | None = None
+    ) -> None:
         self._cluster = cluster
         self._pods = list(pods)
         self._count = len(self._pods) if count is None else count
@@ -124,7 +126,9 @@ class Containers:
     """Checks that killed containers have stopped or have a new ID. Empty ``names`` means the first container of each
     pod."""
 
-    def __init__(self, cluster: Cluster, pods: Sequence[Object], names: Sequence[str] = ()) -> None:
+    def __init__(
+        self, cluster: ConnectedCluster, pods: Sequence[Object], names: Sequence[str] = ()
+    ) -> None:
         self._cluster = cluster
         self._pods = list(pods)
         self._names = tuple(names)
@@ -166,7 +170,7 @@ class Containers:
 class Unready(TargetsMeter):
     """Checks that failed pods are no longer ready."""
 
-    def __init__(self, cluster: Cluster, pods: Sequence[Object]) -> None:
+    def __init__(self, cluster: ConnectedCluster, pods: Sequence[Object]) -> None:
         self._cluster = cluster
         self._pods = list(pods)
 
@@ -192,7 +196,7 @@ class Usage(TargetsMeter):
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: ConnectedCluster,
         pods: Sequence[Object],
         resource: Literal["cpu", "memory"],
         by: float,

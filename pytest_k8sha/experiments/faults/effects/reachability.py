@@ -12,7 +12,7 @@ from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.experiments.faults.effects.meters import name_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.providers.base import Address
     from pytest_k8sha.core.kubernetes.objects import Object
 
@@ -58,7 +58,7 @@ def answered(result: ExecResult) -> bool | None:
 class Reachability:
     """Opens connections from one pod. Any of its containers will do, because they share its network."""
 
-    def __init__(self, cluster: Cluster, pod: Object) -> None:
+    def __init__(self, cluster: ConnectedCluster, pod: Object) -> None:
         self._cluster = cluster
         self._pod = pod
         self._tools = [

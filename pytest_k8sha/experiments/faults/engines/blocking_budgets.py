@@ -25,7 +25,7 @@ from pytest_k8sha.models.workloads.budget_arithmetic import bound
 from pytest_k8sha.models.workloads.model import age, budget_selects
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.faults.engine import Target
 
@@ -54,7 +54,7 @@ class Blockage:
 class BlockingBudgets:
     """Tracks the refused evictions of one drain. ``pods`` are the pods of the cluster before the first eviction."""
 
-    def __init__(self, cluster: Cluster, pods: Iterable[Object]) -> None:
+    def __init__(self, cluster: ConnectedCluster, pods: Iterable[Object]) -> None:
         self._cluster = cluster
         self._before = [pod for pod in pods if preflight.runs(pod)]
         # For each refused pod: the state that blocks it, and since when that state has not changed.

@@ -26,7 +26,7 @@ from pytest_k8sha.experiments.faults.engine import Candidates, Observation, Plan
 from pytest_k8sha.experiments.probes.cluster_health import control_plane
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.providers.base import Listener
     from pytest_k8sha.experiments.faults.spec import ExperimentSpec, Members
 
@@ -52,7 +52,7 @@ class MembersEngine:
 
     name = "members"
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: ConnectedCluster) -> None:
         self._cluster = cluster
         self._instances_before: dict[Target, str] = {}
         self._baseline_latency: dict[Target, float] = {}
@@ -276,7 +276,7 @@ def _timed(read: Callable[[], object]) -> float:
     return clock.now() - start
 
 
-def steady(cluster: Cluster) -> Observation:
+def steady(cluster: ConnectedCluster) -> Observation:
     """Whether every API server reports ready, and every etcd member is healthy and follows the same leader."""
     servers = control_plane.known(cluster)
     answers = control_plane.answers(cluster, servers)
@@ -317,7 +317,7 @@ def steady(cluster: Cluster) -> Observation:
     return Observation(holds=True, seen=description)
 
 
-def etcd_leader(cluster: Cluster) -> int:
+def etcd_leader(cluster: ConnectedCluster) -> int:
     """Returns the index of the etcd leader. Raises `NoLeader` if no responding member is the leader."""
     etcd = cluster.etcd
     errors = []
@@ -341,7 +341,7 @@ def _members(experiment: ExperimentSpec) -> Members:
     return experiment.spec.members
 
 
-def _listener(cluster: Cluster, target: Target) -> Listener | None:
+def _listener(cluster: ConnectedCluster, target: Target) -> Listener | None:
     """Returns the address at which a member's component listens; None if the provider knows none."""
     for listener in cluster.provider.listeners(cluster.state):
         if listener.component == target.kind and listener.member == target.member:

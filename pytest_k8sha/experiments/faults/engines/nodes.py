@@ -26,7 +26,7 @@ from pytest_k8sha.experiments.faults.spec import ExperimentSpec, Nodes, experime
 from pytest_k8sha.models.nodes import node_roles
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 
@@ -58,7 +58,11 @@ class NodesEngine:
     name = "nodes"
 
     def __init__(
-        self, cluster: Cluster, *, partly: bool = False, only: Collection[tuple[str, str]] = ()
+        self,
+        cluster: ConnectedCluster,
+        *,
+        partly: bool = False,
+        only: Collection[tuple[str, str]] = (),
     ) -> None:
         self._cluster = cluster
         self._partly = partly

@@ -31,7 +31,7 @@ from pytest_k8sha.experiments.faults.engine import (
 from pytest_k8sha.experiments.faults.engines.pods import PodsEngine
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.faults.spec import ExperimentSpec, OtherSide
 
@@ -59,7 +59,7 @@ class _ProviderPartitioner:
         self._faults.rejoin(pod["spec"]["nodeName"], pod["metadata"]["uid"])
 
 
-def provider_partitions(cluster: Cluster) -> SupportsPartitions:
+def provider_partitions(cluster: ConnectedCluster) -> SupportsPartitions:
     """Returns the provider's journalled partitions. Raises `NotEvaluated` if it has none."""
     if cluster.capabilities.missing([CAPABILITY]):
         raise NotEvaluated(
@@ -68,7 +68,7 @@ def provider_partitions(cluster: Cluster) -> SupportsPartitions:
     return cast("SupportsPartitions", cluster.faults)
 
 
-def partitioner_of(cluster: Cluster) -> Partitioner:
+def partitioner_of(cluster: ConnectedCluster) -> Partitioner:
     """Returns the provider's partitioner, or that of an installed system. Raises `NotEvaluated` without one."""
     if not cluster.capabilities.missing([CAPABILITY]):
         return _ProviderPartitioner(provider_partitions(cluster))
@@ -83,7 +83,7 @@ def partitioner_of(cluster: Cluster) -> Partitioner:
     raise NotEvaluated(problem, remedy=f"install {systems}, or use kind")
 
 
-def api_endpoints(cluster: Cluster) -> list[Address]:
+def api_endpoints(cluster: ConnectedCluster) -> list[Address]:
     """Returns the addresses behind the Service ``kubernetes``."""
     slices = cluster.resource("discovery.k8s.io/v1", "EndpointSlice")
     addresses = []
@@ -102,7 +102,7 @@ class PartitionEngine:
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: ConnectedCluster,
         partitioner: Partitioner | None = None,
         remote: Sequence[Object] = (),
     ) -> None:

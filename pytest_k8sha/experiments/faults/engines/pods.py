@@ -25,7 +25,7 @@ from pytest_k8sha.experiments.faults.engine import (
 from pytest_k8sha.models.workloads.model import Workload
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.experiments.faults.spec import ExperimentSpec, Pods
 
@@ -43,7 +43,7 @@ CONTAINER_KILLERS: ExtensionPoint[ContainerKiller] = ExtensionPoint(
 )
 
 
-def container_killer_of(cluster: Cluster) -> ContainerKiller | None:
+def container_killer_of(cluster: ConnectedCluster) -> ContainerKiller | None:
     """Returns the installed system that kills containers, or None if the provider does. Raises `NotEvaluated` if
     nothing can."""
     missing = cluster.capabilities.missing(["faults:containers"])
@@ -69,7 +69,7 @@ class PodsEngine:
     name = "pods"
 
     def __init__(
-        self, cluster: Cluster, containers: Mapping[tuple[str, str], str] | None = None
+        self, cluster: ConnectedCluster, containers: Mapping[tuple[str, str], str] | None = None
     ) -> None:
         self._cluster = cluster
         self._containers = containers or {}

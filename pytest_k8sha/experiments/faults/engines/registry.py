@@ -15,19 +15,19 @@ from pytest_k8sha.experiments.faults.engines.partition import PartitionEngine
 from pytest_k8sha.experiments.faults.engines.pods import PodsEngine
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.experiments.faults.spec import ExperimentSpec
 
-    Engines = Mapping[str, Callable[[Cluster], ChaosEngine]]
+    Engines = Mapping[str, Callable[[ConnectedCluster], ChaosEngine]]
 
 ENGINES: Engines = {"members": MembersEngine, "nodes": NodesEngine, "pods": PodsEngine}
 """The built-in engine for each target block."""
 
 
-class _InstalledEngines(Mapping[str, "Callable[[Cluster], ChaosEngine]"]):
+class _InstalledEngines(Mapping[str, "Callable[[ConnectedCluster], ChaosEngine]"]):
     """A view of `CHAOS_ENGINES` by API group. It imports no engine until it is read."""
 
-    def __getitem__(self, group: str) -> Callable[[Cluster], ChaosEngine]:
+    def __getitem__(self, group: str) -> Callable[[ConnectedCluster], ChaosEngine]:
         return {engine.group: engine.create for engine in CHAOS_ENGINES}[group]
 
     def __iter__(self) -> Iterator[str]:
@@ -42,7 +42,9 @@ MANIFESTS: Engines = ChainMap({}, _InstalledEngines())  # type: ignore[arg-type]
 
 
 def engine_for(
-    cluster: Cluster, experiment: ExperimentSpec, extra_engines: Engines = MappingProxyType({})
+    cluster: ConnectedCluster,
+    experiment: ExperimentSpec,
+    extra_engines: Engines = MappingProxyType({}),
 ) -> ChaosEngine:
     """Returns a new engine for the experiment::
 

@@ -9,7 +9,7 @@ from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.experiments.probes.cluster_health.transition import lost_node_tolerations
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.errors import K8shaError
 
 IMAGE = "registry.k8s.io/pause:3.10"
@@ -56,13 +56,13 @@ def deployment(name: str, *, near: str = "", toleration: int = 1) -> dict[str, A
     }
 
 
-def pods(cluster: Cluster, namespace: str, name: str) -> list[dict[str, Any]]:
+def pods(cluster: ConnectedCluster, namespace: str, name: str) -> list[dict[str, Any]]:
     """Returns the pods of the canary ``name``."""
     return cluster.resource("v1", "Pod").list(namespace, labels=f"{LABEL}={name}")
 
 
 def placed(
-    cluster: Cluster, namespace: str, name: str, *, near: str = "", timeout: float = PLACED
+    cluster: ConnectedCluster, namespace: str, name: str, *, near: str = "", timeout: float = PLACED
 ) -> str:
     """Creates a canary and returns the node of its ready pod. Raises `WaitTimeout` and `ApiError`."""
     manifest = deployment(name, near=near)

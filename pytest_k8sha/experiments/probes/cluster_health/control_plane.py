@@ -26,7 +26,7 @@ from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.experiments.probes.interval import Interval
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 SERVER_NAME = "kubernetes.default.svc"
 """A name in every API server's certificate, because pods use it. The server's own address may be missing there."""
@@ -112,7 +112,7 @@ def parse_health(text: str, *, ok: bool) -> Health:
     return Health(ok, results, tuple(failed), tuple(excluded), text)
 
 
-def endpoints(cluster: Cluster) -> list[Endpoint]:
+def endpoints(cluster: ConnectedCluster) -> list[Endpoint]:
     """Returns the API servers that ``default/kubernetes`` lists, ready or not, without duplicates.
 
     Waits up to `LISTING_TIMEOUT` seconds for a server that runs but is not listed: it may just have started.
@@ -133,7 +133,7 @@ def endpoints(cluster: Cluster) -> list[Endpoint]:
     return _listed(cluster)
 
 
-def _listed(cluster: Cluster) -> list[Endpoint]:
+def _listed(cluster: ConnectedCluster) -> list[Endpoint]:
     endpoints = []
     for address, port in apiservers.endpoints(cluster.client).items():
         host, mapped_port = cluster.provider.dial(cluster.state, address, port)
@@ -141,14 +141,14 @@ def _listed(cluster: Cluster) -> list[Endpoint]:
     return endpoints
 
 
-def known(cluster: Cluster) -> list[Endpoint]:
+def known(cluster: ConnectedCluster) -> list[Endpoint]:
     """Returns `endpoints`, plus the API servers that only the provider knows. An API server that loses its etcd is
     unlisted after 15 s, so the list alone would look healthy."""
     servers = endpoints(cluster)
     return servers + _unlisted(cluster, servers)
 
 
-def provided(cluster: Cluster) -> list[Endpoint]:
+def provided(cluster: ConnectedCluster) -> list[Endpoint]:
     """Returns the API servers that the provider knows, whether or not they run."""
     listeners = cluster.provider.listeners(cluster.state)
     servers = [listener for listener in listeners if listener.component == "kube-apiserver"]
@@ -158,12 +158,12 @@ def provided(cluster: Cluster) -> list[Endpoint]:
     ]
 
 
-def _unlisted(cluster: Cluster, listed: Sequence[Endpoint]) -> list[Endpoint]:
+def _unlisted(cluster: ConnectedCluster, listed: Sequence[Endpoint]) -> list[Endpoint]:
     urls = {server.url for server in listed}
     return [server for server in provided(cluster) if server.url not in urls]
 
 
-def _is_ready(cluster: Cluster, server: Endpoint) -> bool:
+def _is_ready(cluster: ConnectedCluster, server: Endpoint) -> bool:
     client = cluster.client.at(server.url, server_name=SERVER_NAME)
     try:
         client.request("GET", "/readyz", timeout=_READY_TIMEOUT)
@@ -195,7 +195,7 @@ def addresses(servers: Sequence[Endpoint]) -> str:
     )
 
 
-def health(cluster: Cluster, endpoint: Endpoint, path: str) -> Health:
+def health(cluster: ConnectedCluster, endpoint: Endpoint, path: str) -> Health:
     """Requests ``path`` (``/readyz`` or ``/livez``) from one API server. Raises `TransportError`, or `ApiError` for a
     response that is not a list of checks, such as a 401."""
     client = cluster.client.at(endpoint.url, server_name=SERVER_NAME)
@@ -211,7 +211,7 @@ def health(cluster: Cluster, endpoint: Endpoint, path: str) -> Health:
 
 
 def answers(
-    cluster: Cluster, servers: list[Endpoint]
+    cluster: ConnectedCluster, servers: list[Endpoint]
 ) -> dict[tuple[str, str], Health | RequestError]:
     """Returns each API server's response or error, by address and path.
 
@@ -235,7 +235,7 @@ def answers(
     return responses
 
 
-def _answer(cluster: Cluster, endpoint: Endpoint, path: str) -> Health | RequestError:
+def _answer(cluster: ConnectedCluster, endpoint: Endpoint, path: str) -> Health | RequestError:
     try:
         return health(cluster, endpoint, path)
     except RequestError as error:
@@ -322,7 +322,7 @@ def reachable(responses: Mapping[tuple[str, str], Health | RequestError]) -> boo
     return any(not isinstance(answer, TransportError) for answer in responses.values())
 
 
-def server_time(cluster: Cluster) -> float:
+def server_time(cluster: ConnectedCluster) -> float:
     """Returns the API server's time in whole epoch seconds: the creation time of a review that it does not store.
     Leases carry the time of the cluster's machines, and this machine's clock may differ.
 
@@ -331,7 +331,7 @@ def server_time(cluster: Cluster) -> float:
     return reported_time(cluster) or _clock.epoch()
 
 
-def reported_time(cluster: Cluster) -> float | None:
+def reported_time(cluster: ConnectedCluster) -> float | None:
     """Like `server_time`, but None if the server returns no time, as before Kubernetes 1.28."""
     body = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}
     try:
@@ -345,7 +345,7 @@ def reported_time(cluster: Cluster) -> float | None:
     return seconds_of(timestamp) if timestamp else None
 
 
-def clock(cluster: Cluster) -> Interval:
+def clock(cluster: ConnectedCluster) -> Interval:
     """Returns the API server's time as an interval, because it reports only whole seconds."""
     now = server_time(cluster)
     return Interval(now, now + 1)
@@ -374,7 +374,7 @@ def is_fresh(lease: Mapping[str, Any], now: float) -> bool:
     return seconds is not None and seconds <= MAX_LEASE_AGE
 
 
-def identity_leases(cluster: Cluster) -> list[dict[str, Any]]:
+def identity_leases(cluster: ConnectedCluster) -> list[dict[str, Any]]:
     """Returns the identity Leases, which API servers renew as a heartbeat."""
     return cluster.resource("coordination.k8s.io/v1", "Lease").list(
         "kube-system", labels=f"{IDENTITY}=kube-apiserver"
@@ -469,7 +469,7 @@ OPENSHIFT = "openshift-kube-scheduler"
 (openshift/cluster-kube-scheduler-operator, ``bindata/assets/config/defaultconfig.yaml``)."""
 
 
-def leader_leases(cluster: Cluster) -> dict[str, dict[str, Any] | None]:
+def leader_leases(cluster: ConnectedCluster) -> dict[str, dict[str, Any] | None]:
     """Returns the Lease of each leader, None where there is none."""
     leases = cluster.resource("coordination.k8s.io/v1", "Lease")
     by_leader = {name: leases.find(name, "kube-system") for name in LEADERS}

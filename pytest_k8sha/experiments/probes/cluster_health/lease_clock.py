@@ -12,7 +12,7 @@ from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.experiments.probes.cluster_health import control_plane
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.finding import Finding
 
 _UNCONFIRMED = (
@@ -22,7 +22,7 @@ _UNCONFIRMED = (
 
 
 def confirmed(
-    cluster: Cluster, judge_at: Callable[[float], Iterable[Finding]], now: float
+    cluster: ConnectedCluster, judge_at: Callable[[float], Iterable[Finding]], now: float
 ) -> list[Finding]:
     """Returns the findings at the time ``now``. A failure that only this machine's clock shows is inconclusive."""
     findings = list(judge_at(now))
@@ -40,7 +40,7 @@ def confirmed(
     return results
 
 
-def _latest_renewal(cluster: Cluster) -> float:
+def _latest_renewal(cluster: ConnectedCluster) -> float:
     """Returns a time that the cluster's own clocks have reached; 0 if there is none."""
     leases = []
     for namespace in ("kube-system", "kube-node-lease"):

@@ -16,7 +16,7 @@ from pytest_k8sha.experiments.probes.cluster_health import control_plane
 from pytest_k8sha.models.nodes import node_roles
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 
 MANAGED_SERVICES: ExtensionPoint[ManagedService] = ExtensionPoint(
@@ -24,7 +24,7 @@ MANAGED_SERVICES: ExtensionPoint[ManagedService] = ExtensionPoint(
 )
 
 
-def find(cluster: Cluster) -> ManagedService | None:
+def find(cluster: ConnectedCluster) -> ManagedService | None:
     """Returns the managed service that runs a cluster's control plane; None for a self-managed cluster."""
     nodes: list[dict[str, Any]] = []
     with suppress(RequestError):  # without permission to list nodes, only the version is used

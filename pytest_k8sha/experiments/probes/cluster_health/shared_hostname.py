@@ -17,12 +17,12 @@ from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.experiments.probes.cluster_health import control_plane
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.experiments.probes.cluster_health.control_plane import Endpoint
 
 
 def servers_sharing(
-    cluster: Cluster, servers: list[Endpoint], leases: list[dict[str, Any]]
+    cluster: ConnectedCluster, servers: list[Endpoint], leases: list[dict[str, Any]]
 ) -> list[Endpoint]:
     """Returns those of ``servers`` that share the host name of this machine."""
     if control_plane.SHARED_HOSTNAME not in cluster.capabilities.known:

@@ -22,7 +22,7 @@ from pytest_k8sha.experiments.probes.cluster_health.transition import ObservedTr
 from pytest_k8sha.experiments.probes.polling import Poller
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.models.workloads.model import Workload
 
 POLL_INTERVAL = 0.2
@@ -112,7 +112,7 @@ class ClusterState:
 class StateRecorder(Poller):
     """Records the state of a cluster in a thread, from `__enter__` to `__exit__`."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: ConnectedCluster) -> None:
         super().__init__("state")
         self._cluster = cluster
         self._states: list[ClusterState] = []
@@ -192,7 +192,7 @@ class StateRecorder(Poller):
         return POLL_INTERVAL - (clock.now() - started_at)
 
 
-def look(cluster: Cluster) -> ClusterState:
+def look(cluster: ConnectedCluster) -> ClusterState:
     """Reads the state once. Raises `ApiError` and `TransportError`."""
     requested = clock.now()
     pods = cluster.resource("v1", "Pod").list()

@@ -24,7 +24,7 @@ from pytest_k8sha.core.model import LABEL_RUN, ObjectRef
 from pytest_k8sha.models.workloads.namespaces import is_system
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 _KINDS = {"Pod": "v1", "Service": "v1", "Ingress": "networking.k8s.io/v1"}
@@ -43,7 +43,7 @@ class ClusterState:
     """The workloads in these, by UID."""
 
     @classmethod
-    def read(cls, cluster: Cluster, measured: Collection[str]) -> ClusterState:
+    def read(cls, cluster: ConnectedCluster, measured: Collection[str]) -> ClusterState:
         """Reads all namespaces or, if that is forbidden, those of the run and the ``measured`` ones."""
         known = {*measured, *cluster.guard.namespaces}
         namespaces = known
@@ -62,7 +62,7 @@ class ClusterState:
     def of_kind(self, kind: str) -> list[Object]:
         return [obj for obj in self.objects.values() if obj["kind"] == kind]
 
-    def current_pods(self, cluster: Cluster) -> list[Object]:
+    def current_pods(self, cluster: ConnectedCluster) -> list[Object]:
         """Returns the pods that `own_namespaces` have now."""
         return _list_in(cluster, "v1", "Pod", self.own_namespaces)
 
@@ -78,7 +78,7 @@ def changed_objects(before: ClusterState, after: ClusterState) -> set[ObjectRef]
     return changed
 
 
-def updated_workloads(cluster: Cluster, before: ClusterState) -> Iterator[Object]:
+def updated_workloads(cluster: ConnectedCluster, before: ClusterState) -> Iterator[Object]:
     """Yields the workloads that have got another spec since an earlier state."""
     for uid, workload in _workloads(cluster, before.own_namespaces).items():
         old = before.workloads.get(uid)
@@ -86,7 +86,7 @@ def updated_workloads(cluster: Cluster, before: ClusterState) -> Iterator[Object
             yield workload
 
 
-def _workloads(cluster: Cluster, namespaces: Collection[str]) -> dict[str, Object]:
+def _workloads(cluster: ConnectedCluster, namespaces: Collection[str]) -> dict[str, Object]:
     workloads = []
     for kind in ("Deployment", "StatefulSet", "DaemonSet"):
         workloads += _list_in(cluster, "apps/v1", kind, namespaces)
@@ -100,7 +100,7 @@ def _may_be_changed(namespace: Object, known: Collection[str]) -> bool:
 
 
 def _list_everywhere(
-    cluster: Cluster, version: str, kind: str, known: Collection[str]
+    cluster: ConnectedCluster, version: str, kind: str, known: Collection[str]
 ) -> list[Object]:
     with ApiError.suppress(403):
         return cluster.resource(version, kind).list(each_page=_reduce)
@@ -108,7 +108,7 @@ def _list_everywhere(
 
 
 def _list_in(
-    cluster: Cluster, version: str, kind: str, namespaces: Collection[str]
+    cluster: ConnectedCluster, version: str, kind: str, namespaces: Collection[str]
 ) -> list[Object]:
     resource = cluster.resource(version, kind)
     objects = []

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from pytest_k8sha.core.errors import K8shaError
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 _LISTEN = "0A"
@@ -28,7 +28,7 @@ class Peers(NamedTuple):
     clients: set[str]
 
 
-def peers_of(cluster: Cluster, pod: Object) -> Peers:
+def peers_of(cluster: ConnectedCluster, pod: Object) -> Peers:
     """Returns no peers if the pod is simulated or gone, if its image has no ``cat``, or if exec is forbidden."""
     table = ""
     if not pod["spec"].get("hostNetwork"):  # its table is that of the whole node

@@ -21,7 +21,7 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.experiments.probes.fault_scope.connections import peers_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.probes.fault_scope.changes import ClusterState
 
@@ -32,7 +32,9 @@ class Dependencies:
     ``before`` and ``after`` are the states around a block, so that pods count that existed at either time.
     """
 
-    def __init__(self, cluster: Cluster, before: ClusterState, after: ClusterState) -> None:
+    def __init__(
+        self, cluster: ConnectedCluster, before: ClusterState, after: ClusterState
+    ) -> None:
         self.objects: set[ObjectRef] = set()
         self.outside_hosts: set[str] = set()
         """The names and addresses outside the cluster that the pods call."""

@@ -27,7 +27,7 @@ from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.experiments.probes.cluster_health.control_plane import server_time
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.probes.fault_scope.changes import ClusterState
 
@@ -39,11 +39,11 @@ MIN_READY = 12.0
 class NewPods:
     """The ready pods of new revisions, as they were at the end of their rollouts."""
 
-    cluster: Cluster
+    cluster: ConnectedCluster
     pods: Sequence[Object]
 
     @classmethod
-    def since(cls, cluster: Cluster, before: ClusterState) -> NewPods:
+    def since(cls, cluster: ConnectedCluster, before: ClusterState) -> NewPods:
         """Leaves out the replacement of a lost pod, since its revision was running before."""
         known = set(map(_revision, before.of_kind("Pod")))
         pods = [

@@ -28,7 +28,7 @@ from pytest_k8sha.experiments.probes.fault_scope.new_pods import NewPods
 from pytest_k8sha.models.workloads.namespaces import is_system
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.model import ObjectRef
 
@@ -43,11 +43,13 @@ class FaultWatch:
     each cluster of the test do.
     """
 
-    def __init__(self, cluster: Cluster | None = None, measured: Sequence[Object] = ()) -> None:
+    def __init__(
+        self, cluster: ConnectedCluster | None = None, measured: Sequence[Object] = ()
+    ) -> None:
         self._cluster = cluster
         self._measured = measured
         self._faults: list[fault_log.InjectedFault] = []
-        self._before: dict[Cluster, ClusterState] = {}
+        self._before: dict[ConnectedCluster, ClusterState] = {}
         self._new_pods: list[NewPods] = []
 
     @contextmanager
@@ -74,7 +76,7 @@ class FaultWatch:
                 if all(have_ended):
                     self.await_new_pods(cluster)
 
-    def await_new_pods(self, cluster: Cluster) -> None:
+    def await_new_pods(self, cluster: ConnectedCluster) -> None:
         """Waits for the first seconds of the pods that the block has rolled out in a cluster, once they are ready."""
         # Simulated pods do not crash.
         if cluster in self._before and not cluster.capabilities.missing(["nodes:real"]):
@@ -114,7 +116,7 @@ class FaultWatch:
 
         return self._explain(subject, affected)
 
-    def _read(self, cluster: Cluster) -> ClusterState:
+    def _read(self, cluster: ConnectedCluster) -> ClusterState:
         return ClusterState.read(cluster, {obj["metadata"]["namespace"] for obj in self._measured})
 
     def _reaches(self, affected: set[ObjectRef], dependencies: Dependencies) -> bool:
@@ -171,7 +173,7 @@ class FaultWatch:
         )
 
 
-def _await_rollout(cluster: Cluster, workload: Object) -> bool:
+def _await_rollout(cluster: ConnectedCluster, workload: Object) -> bool:
     """Returns False for a rollout that is permanently stuck, and so no longer affects users."""
     # These rollouts do not proceed by themselves.
     if value_at(workload, "spec.paused") or is_on_delete(workload):

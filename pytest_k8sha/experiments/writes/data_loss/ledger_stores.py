@@ -12,7 +12,7 @@ from pytest_k8sha.core.registry import ExtensionPoint
 if TYPE_CHECKING:
     from contextlib import AbstractContextManager
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.experiments.writes.data_loss.writer import Writer
 
 
@@ -25,7 +25,7 @@ class LedgerStore:
     """
 
     name: str
-    open: Callable[[Cluster, str, float], AbstractContextManager[Writer]]
+    open: Callable[[ConnectedCluster, str, float], AbstractContextManager[Writer]]
 
 
 LEDGER_STORES: ExtensionPoint[LedgerStore] = ExtensionPoint(

@@ -25,7 +25,7 @@ from pytest_k8sha.experiments.tenant_pods import RESOURCES
 from pytest_k8sha.experiments.writes.data_loss.writes import Record, WriteOutcome
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 START_TIMEOUT = 180.0
@@ -44,7 +44,7 @@ class VolumeStore:
     """Appends each write to a file on the volume, in whichever pod is ready. For one writing thread."""
 
     def __init__(
-        self, cluster: Cluster, namespace: str, storage_class: str, timeout: float
+        self, cluster: ConnectedCluster, namespace: str, storage_class: str, timeout: float
     ) -> None:
         self.name = nonce("ledger")
         self.namespace = namespace
@@ -149,7 +149,7 @@ def parse(text: str) -> list[Record]:
 
 @contextmanager
 def volume_store(
-    cluster: Cluster, namespace: str, storage_class: str, node: str, timeout: float = 5.0
+    cluster: ConnectedCluster, namespace: str, storage_class: str, node: str, timeout: float = 5.0
 ) -> Iterator[VolumeStore]:
     """Creates a claim and a ReplicaSet in a namespace of the run, and waits until the pod is ready on ``node``.
 
@@ -229,7 +229,7 @@ def pod_with_volume(claim: str, container: Object, path: str, group: object) -> 
     }
 
 
-def _replica_set(cluster: Cluster, name: str, image: str, node: str) -> Object:
+def _replica_set(cluster: ConnectedCluster, name: str, image: str, node: str) -> Object:
     container = {"image": image, "command": ["sh", "-c", "exec sleep 86400"]}
     pod = pod_with_volume(name, container, "/data", SECURITY["runAsUser"])
     pod |= {"affinity": _affinity("In", node), "tolerations": lost_node_tolerations(0)}

@@ -21,7 +21,7 @@ from pytest_k8sha.models.diagnosis.failure_state.object_reader import Reader
 from pytest_k8sha.models.rbac import grants
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.models.tenants.tenant import Persona
@@ -115,7 +115,7 @@ class Diagnosis:
 
 
 def collect(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     namespaces: Iterable[str],
     *,
     findings: Iterable[Finding] = (),

@@ -9,7 +9,7 @@ from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.safety.guard import Target
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.clock import Deadline
     from pytest_k8sha.core.safety.secret_masks import Masks
 
@@ -20,7 +20,7 @@ class Reader:
     redacted. ``missing`` lists what could not be read, ``partly`` what was truncated, and ``at`` what is being read
     now."""
 
-    cluster: Cluster
+    cluster: ConnectedCluster
     clock: Deadline
     masks: Masks
     lines: list[tuple[str, str, bool]] = field(default_factory=list)

@@ -26,7 +26,7 @@ from pytest_k8sha.core.verdicts.denial import WEBHOOK, Denial
 from pytest_k8sha.models.workloads.namespaces import is_add_on, is_system
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 
@@ -108,7 +108,7 @@ class NamespaceManager:
     quota_denial: str = ""
     """A regular expression for the message with which its webhook refuses what exceeds a quota of several namespaces.
     The group ``name`` is that quota."""
-    confining_webhook: Callable[[Cluster, str], str] = lambda _cluster, _reason: ""
+    confining_webhook: Callable[[ConnectedCluster, str], str] = lambda _cluster, _reason: ""
     """Takes the authorizer's reason for a permission to create or patch namespaces. If the manager has granted it, and
     a webhook that fails closed confines it to the user's own tenant, returns the name of that webhook."""
     metadata_remedy: str = ""
@@ -138,7 +138,7 @@ def shared_quota_in(denial: Denial) -> str:
     return ""
 
 
-def confining_webhook(cluster: Cluster, reason: str) -> str:
+def confining_webhook(cluster: ConnectedCluster, reason: str) -> str:
     """Returns the `NamespaceManager.confining_webhook` of any manager, or an empty string."""
     for manager in NAMESPACE_MANAGERS:
         webhook = manager.confining_webhook(cluster, reason)
@@ -147,7 +147,7 @@ def confining_webhook(cluster: Cluster, reason: str) -> str:
     return ""
 
 
-def metadata_remedy(cluster: Cluster, reason: str) -> str:
+def metadata_remedy(cluster: ConnectedCluster, reason: str) -> str:
     """Returns the remedy of the manager that has granted and confined a permission, or an empty string."""
     return next(
         (m.metadata_remedy for m in NAMESPACE_MANAGERS if m.confining_webhook(cluster, reason)), ""

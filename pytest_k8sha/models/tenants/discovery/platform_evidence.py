@@ -19,12 +19,12 @@ from pytest_k8sha.models.tenants.discovery.namespace_owners import (
 from pytest_k8sha.models.workloads.namespaces import has_own_name
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 _OWN_VERBS = {"get", "list", "watch", "impersonate"}
 
 
-def platform_of(cluster: Cluster, keys: Sequence[str] = ()) -> dict[str, str]:
+def platform_of(cluster: ConnectedCluster, keys: Sequence[str] = ()) -> dict[str, str]:
     """Returns the `platform_namespaces` of a cluster. Only names and labels decide if the rest cannot be listed."""
     namespaces = cluster.snapshot.current("v1", "Namespace")
     bound = bound_personas.Bound()
@@ -44,7 +44,7 @@ def platform_of(cluster: Cluster, keys: Sequence[str] = ()) -> dict[str, str]:
 
 
 def _read_evidence(
-    cluster: Cluster, names: Iterable[str], bindings: Iterable[Object]
+    cluster: ConnectedCluster, names: Iterable[str], bindings: Iterable[Object]
 ) -> tuple[dict[str, float], set[str]]:
     """Returns `Evidence.add_on_share` and `Evidence.own_namespaces`."""
     own_namespaces = {name for name in names if has_own_name(name)}
@@ -68,7 +68,7 @@ def _read_evidence(
     return shares, own_namespaces - shares.keys()
 
 
-def _read_only_roles(cluster: Cluster) -> set[str]:
+def _read_only_roles(cluster: ConnectedCluster) -> set[str]:
     names = set()
     for role in cluster.snapshot.current(API_VERSION, "ClusterRole"):
         if all(_is_read_only(rule) for rule in role.get("rules") or ()):
@@ -76,7 +76,9 @@ def _read_only_roles(cluster: Cluster) -> set[str]:
     return names
 
 
-def _shares_of_workloads(cluster: Cluster, accounts: set[tuple[str, ...]]) -> dict[str, float]:
+def _shares_of_workloads(
+    cluster: ConnectedCluster, accounts: set[tuple[str, ...]]
+) -> dict[str, float]:
     """Returns, for each namespace with workloads, the share of them that runs as one of the accounts."""
     workloads: dict[str, list[bool]] = defaultdict(list)
     for kind in ("Deployment", "StatefulSet", "DaemonSet"):

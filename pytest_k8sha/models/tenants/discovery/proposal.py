@@ -23,7 +23,7 @@ from pytest_k8sha.models.tenants.discovery.namespace_owners import BY_NAME, BY_R
 from pytest_k8sha.models.tenants.promises import PROMISES
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.models.tenants.discovery.mapping import MappingFile
 
 ENFORCE = "pod-security.kubernetes.io/enforce"
@@ -194,7 +194,9 @@ def _bound_in(namespaces: Iterable[str], bound: bound_personas.Bound) -> set[str
     return subjects
 
 
-def read(cluster: Cluster, label: str = "", platform: Mapping[str, str] | None = None) -> Proposal:
+def read(
+    cluster: ConnectedCluster, label: str = "", platform: Mapping[str, str] | None = None
+) -> Proposal:
     """The proposal for a cluster. Raises `ApiError` and `TransportError`."""
     namespaces = cluster.snapshot.current("v1", "Namespace")
     bindings = cluster.snapshot.current(API_VERSION, "RoleBinding")

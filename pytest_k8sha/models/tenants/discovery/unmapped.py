@@ -13,14 +13,14 @@ from pytest_k8sha.models.tenants.messages import listed
 from pytest_k8sha.models.tenants.tenancy_models.existing import ExistingModel, ExistingOptions
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.spec import TenantSpec
 
 SHOWN = 10
 
 
 def proposed(
-    cluster: Cluster, platform: Mapping[str, str] | None = None
+    cluster: ConnectedCluster, platform: Mapping[str, str] | None = None
 ) -> tuple[list[TenantSpec], str]:
     """Returns the proposed tenants of a cluster that has no mapping, and a note on how they were found. Raises
     `NotEvaluated` if there are no tenants, and `RequestError`."""
@@ -61,7 +61,7 @@ def platform_matcher(orders: Sequence[TenantSpec]) -> Callable[[str], bool]:
     return lambda namespace: any(file.is_platform(namespace) for file in files)
 
 
-def _cluster_option(cluster: Cluster) -> str:
+def _cluster_option(cluster: ConnectedCluster) -> str:
     """Returns the value of ``--cluster`` for an existing cluster. A comma in a name would begin another key."""
     state = cluster.state
     name = state.context
@@ -78,7 +78,7 @@ def _cluster_option(cluster: Cluster) -> str:
     return f"{cluster.name}=context{context}{kubeconfig}"
 
 
-def notes(cluster: Cluster, orders: Sequence[TenantSpec]) -> list[str]:
+def notes(cluster: ConnectedCluster, orders: Sequence[TenantSpec]) -> list[str]:
     """Returns a note about the namespaces listed neither under a tenant nor under ``platform``, if an entire mapping
     file is used. A read error is returned as a note instead of raised."""
     paths = _mapping_files(orders)

@@ -16,7 +16,7 @@ from pytest_k8sha.core.errors import EnvironmentFailure, NotEvaluated
 from pytest_k8sha.core.model import Impact
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.core.safety.guard import Guard
 
@@ -48,12 +48,12 @@ class Access:
         return cls(config["clusters"][0].get("cluster") or {}, config["users"][0].get("user") or {})
 
     @classmethod
-    def of_host(cls, host: Cluster) -> Access:
+    def of_host(cls, host: ConnectedCluster) -> Access:
         """The access of the host's administrator."""
         return cls.from_file(host.state.kubeconfig, host.state.context)
 
     @classmethod
-    def from_secret(cls, host: Cluster, namespace: str, name: str, key: str) -> Access:
+    def from_secret(cls, host: ConnectedCluster, namespace: str, name: str, key: str) -> Access:
         """Reads a kubeconfig, and masks its credentials from now on. Raises `RequestError`, and `EnvironmentFailure`
         without any of its content."""
         secret = host.resource("v1", "Secret").get(name, namespace)
@@ -94,7 +94,7 @@ class Access:
         tls = {"tls-server-name": server_name} if server_name else {}
         return replace(self, server={**self.server, "server": url, **tls})
 
-    def client(self, host: Cluster, guard: Guard, identity: str) -> Client:
+    def client(self, host: ConnectedCluster, guard: Guard, identity: str) -> Client:
         """Returns a client with these credentials. ``identity`` names its user in messages."""
         # Imported late, because each command with a fleet imports this module.
         from pytest_k8sha.clusters.kube.client import Client
@@ -108,7 +108,7 @@ class Access:
 
     @contextmanager
     def forwarded(
-        self, host: Cluster, namespace: str, service: str, port: int, server_name: str
+        self, host: ConnectedCluster, namespace: str, service: str, port: int, server_name: str
     ) -> Iterator[Access]:
         """Yields this access through a port-forward to a Service of the host. Raises `NotEvaluated` if the host's
         impact ceiling does not allow that."""

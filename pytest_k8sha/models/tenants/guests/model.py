@@ -22,7 +22,7 @@ from pytest_k8sha.models.tenants.tenancy_models.base import promised
 from pytest_k8sha.models.tenants.tenant import Tenant
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.core.kubernetes.objects import Object
 
@@ -166,7 +166,7 @@ class GuestModel(ABC):
         filled, _ = template.prepare(order)
         return [filled.model_copy(update={"promises": promised(filled, self.promises)})]
 
-    def create(self, cluster: Cluster, order: TenantSpec) -> Guest:
+    def create(self, cluster: ConnectedCluster, order: TenantSpec) -> Guest:
         """Creates a guest and waits for its API server. For an existing guest, only verifies that it exists."""
         guest = self.describe(cluster, order)
         exists = self.find(guest) is not None
@@ -197,7 +197,7 @@ class GuestModel(ABC):
             raise EnvironmentFailure(str(error), remedy=remedy) from error
         return guest
 
-    def describe(self, cluster: Cluster, order: TenantSpec) -> Guest:
+    def describe(self, cluster: ConnectedCluster, order: TenantSpec) -> Guest:
         existing = self.options_of(order).existing
         personas = {
             role: template.persona(
@@ -234,7 +234,7 @@ class GuestModel(ABC):
         resource = self._resource(guest.cluster)
         return resource.find(guest.name, guest.namespace if resource.kind.namespaced else "")
 
-    def _resource(self, host: Cluster) -> Resource:
+    def _resource(self, host: ConnectedCluster) -> Resource:
         """Returns the host's resource for `kind`. If it is not served, discovery is repeated once."""
         for _ in range(2):
             served = next(

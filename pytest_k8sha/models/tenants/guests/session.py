@@ -16,7 +16,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.models.tenants.guests.model import Guest
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.models.tenants.guests.access import Access
 
@@ -102,7 +102,7 @@ def opened(guest: Guest) -> Iterator[GuestSession]:
         yield GuestSession(guest, access, cleanup)
 
 
-def delete_object(host: Cluster, details: Mapping[str, Any]) -> None:
+def delete_object(host: ConnectedCluster, details: Mapping[str, Any]) -> None:
     """Deletes an object that a killed run left in an existing guest."""
     from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 

@@ -18,7 +18,7 @@ from pytest_k8sha.core.kubernetes.quota_scopes import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 SMALL = {"cpu": Fraction(1, 100), "memory": Fraction(16 * 2**20)}
 """The request of a container whose size does not matter: 10m and 16Mi, or the minimum of the LimitRange."""
 
@@ -48,7 +48,7 @@ class Quota:
         return self.hard[resource] - self.used.get(resource, Fraction(0))
 
 
-def quotas(cluster: Cluster, namespace: str) -> list[Quota]:
+def quotas(cluster: ConnectedCluster, namespace: str) -> list[Quota]:
     """The quotas of a namespace. Those whose status was not computed yet count as unused."""
     return [quota_of(item) for item in cluster.snapshot.current("v1", "ResourceQuota", namespace)]
 
@@ -113,7 +113,7 @@ class Bounds:
         return min(least, self.most.get(resource, least))
 
 
-def bounds(cluster: Cluster, namespace: str, kind: str = "Container") -> Bounds:
+def bounds(cluster: ConnectedCluster, namespace: str, kind: str = "Container") -> Bounds:
     """Reads the limit ranges of a namespace; ``kind`` is Container, Pod or PersistentVolumeClaim."""
     merged = Bounds()
     for limits in cluster.snapshot.current("v1", "LimitRange", namespace):

@@ -18,7 +18,7 @@ from pytest_k8sha.core.kubernetes.quantity import format_quantity, parse
 from pytest_k8sha.models.tenants.resource_usage.resource_limits import quotas
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.models.tenants.resource_usage.prices import Prices
     from pytest_k8sha.models.tenants.tenant import Tenant
 
@@ -84,7 +84,7 @@ class Use:
         }
 
 
-def uses(cluster: Cluster, tenants: Iterable[Tenant]) -> list[Use]:
+def uses(cluster: ConnectedCluster, tenants: Iterable[Tenant]) -> list[Use]:
     """Returns the usage of every quota in every namespace. Raises `ApiError` and `TransportError`."""
     found: list[Use] = []
     for tenant in tenants:
@@ -93,7 +93,7 @@ def uses(cluster: Cluster, tenants: Iterable[Tenant]) -> list[Use]:
     return found
 
 
-def _uses_in(cluster: Cluster, tenant: Tenant, namespace: str) -> Iterator[Use]:
+def _uses_in(cluster: ConnectedCluster, tenant: Tenant, namespace: str) -> Iterator[Use]:
     for quota in quotas(cluster, namespace):
         for resource, hard in sorted(quota.hard.items()):
             if hard:
@@ -102,7 +102,7 @@ def _uses_in(cluster: Cluster, tenant: Tenant, namespace: str) -> Iterator[Use]:
                 yield Use(tenant.name, namespace, quota.name, resource, used, hard, counted)
 
 
-def counts_unknown_kind(cluster: Cluster, resource: str) -> bool:
+def counts_unknown_kind(cluster: ConnectedCluster, resource: str) -> bool:
     """Whether a quota counts objects of a kind that the server does not have."""
     prefix, _, kind = resource.rpartition("/")
     # If discovery failed for an API group, the kind may exist all the same.
@@ -111,7 +111,7 @@ def counts_unknown_kind(cluster: Cluster, resource: str) -> bool:
     return all(kind != served_kind.qualified for served_kind in cluster.kinds)
 
 
-def amounts(cluster: Cluster, tenant: Tenant) -> dict[str, Fraction]:
+def amounts(cluster: ConnectedCluster, tenant: Tenant) -> dict[str, Fraction]:
     """Returns the tenant's total requests in all its namespaces, keyed like `ITEMS`, in API units."""
     totals = dict.fromkeys(ITEMS, Fraction(0))
     for namespace in tenant.namespaces:
@@ -160,7 +160,9 @@ def bill(tenant: str, amount: Mapping[str, Fraction], prices: Prices) -> list[di
     return rows
 
 
-def bills(cluster: Cluster, tenants: Sequence[Tenant], prices: Prices) -> list[dict[str, Any]]:
+def bills(
+    cluster: ConnectedCluster, tenants: Sequence[Tenant], prices: Prices
+) -> list[dict[str, Any]]:
     """The rows of every tenant."""
     return [
         row for tenant in tenants for row in bill(tenant.name, amounts(cluster, tenant), prices)

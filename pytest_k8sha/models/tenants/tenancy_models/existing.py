@@ -15,7 +15,7 @@ from pytest_k8sha.models.tenants.tenancy_models.base import promised
 from pytest_k8sha.models.tenants.tenant import Tenant
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.spec import TenantSpec
 
 
@@ -91,7 +91,7 @@ class ExistingModel:
         }
         return order.model_copy(update=update)
 
-    def create(self, cluster: Cluster, order: TenantSpec) -> Tenant:
+    def create(self, cluster: ConnectedCluster, order: TenantSpec) -> Tenant:
         """Verifies that the tenant matches its description. Raises `EnvironmentFailure` with all mismatches."""
         tenant = self.describe(cluster, order)
         namespaces = cluster.resource("v1", "Namespace")
@@ -108,7 +108,7 @@ class ExistingModel:
             )
         return tenant
 
-    def describe(self, cluster: Cluster, order: TenantSpec) -> Tenant:
+    def describe(self, cluster: ConnectedCluster, order: TenantSpec) -> Tenant:
         personas = {
             role: template.persona(
                 cluster, role, persona_order, order.namespaces[0], impersonated=True

@@ -15,7 +15,7 @@ from pytest_k8sha.models.tenants.tenancy_models.base import promised
 if TYPE_CHECKING:
     from pydantic import BaseModel
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.models.tenants.tenant import Tenant
 
 
@@ -49,10 +49,10 @@ class NamespaceModel:
         promises = self.promises if filled.template else self.promises - {"lifecycle"}
         return [filled.model_copy(update={"promises": promised(filled, promises)})]
 
-    def create(self, cluster: Cluster, order: TenantSpec) -> Tenant:
+    def create(self, cluster: ConnectedCluster, order: TenantSpec) -> Tenant:
         return template.establish(cluster, order, self)
 
-    def describe(self, cluster: Cluster, order: TenantSpec) -> Tenant:
+    def describe(self, cluster: ConnectedCluster, order: TenantSpec) -> Tenant:
         return template.describe(cluster, order, self)
 
     def delete(self, tenant: Tenant) -> None:

@@ -29,7 +29,7 @@ from pytest_k8sha.models.tenants.tenancy_models.base import promised
 if TYPE_CHECKING:
     from fractions import Fraction
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.spec import TenantSpec
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.models.tenants.tenant import Tenant
@@ -105,7 +105,7 @@ class OperatedModel(ABC):
 
         return [filled.model_copy(update={"promises": promised(filled, self.promises)})]
 
-    def create(self, cluster: Cluster, order: TenantSpec) -> Tenant:
+    def create(self, cluster: ConnectedCluster, order: TenantSpec) -> Tenant:
         filled, objects = template.prepare(order)
         tenant = self.describe(cluster, filled)
         cluster.client.discovery.forget()  # the manifests of `apply` may have added the CRD
@@ -131,7 +131,7 @@ class OperatedModel(ABC):
             template.await_quotas(cluster, namespace)
         return tenant
 
-    def describe(self, cluster: Cluster, order: TenantSpec) -> Tenant:
+    def describe(self, cluster: ConnectedCluster, order: TenantSpec) -> Tenant:
         return template.describe(cluster, order, self)
 
     def main_objects(self, objects: Sequence[Object]) -> list[Object]:

@@ -13,7 +13,7 @@ from pytest_k8sha.core.registry import ExtensionPoint, has_third_party_systems
 from pytest_k8sha.models.tenants.tenant import TenancyModel, Tenant
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 TENANCY_MODELS: ExtensionPoint[TenancyModel] = ExtensionPoint("TenancyModel", TenancyModel)
 
@@ -110,8 +110,8 @@ class Models:
         (order,) = self.prepare([TenantSpec.model_validate(data)])
         return order
 
-    def create(self, cluster: Cluster, order: TenantSpec) -> Tenant:
+    def create(self, cluster: ConnectedCluster, order: TenantSpec) -> Tenant:
         return self.get(order.model).create(cluster, order)
 
-    def describe(self, cluster: Cluster, order: TenantSpec) -> Tenant:
+    def describe(self, cluster: ConnectedCluster, order: TenantSpec) -> Tenant:
         return self.get(order.model).describe(cluster, order)

@@ -34,7 +34,7 @@ from pytest_k8sha.models.tenants.tenancy_models.tenant_schemas import (
 if TYPE_CHECKING:
     from fractions import Fraction
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.models.tenants.tenant import Tenant
@@ -90,7 +90,7 @@ class TenantCrdModel:
 
         return [filled.model_copy(update={"promises": promised(filled, promises)})]
 
-    def create(self, cluster: Cluster, order: TenantSpec) -> Tenant:
+    def create(self, cluster: ConnectedCluster, order: TenantSpec) -> Tenant:
         options = TenantCrdOptions.model_validate(order.keys)
         filled, objects = template.prepare(order)
         body = self._object(filled, objects)
@@ -117,7 +117,7 @@ class TenantCrdModel:
         cluster.apply([o for o in objects if o is not body], order.namespaces[0])
         return self.describe(cluster, filled)
 
-    def describe(self, cluster: Cluster, order: TenantSpec) -> Tenant:
+    def describe(self, cluster: ConnectedCluster, order: TenantSpec) -> Tenant:
         return template.describe(cluster, order, self)
 
     def delete(self, tenant: Tenant) -> None:
@@ -133,7 +133,7 @@ class TenantCrdModel:
         """Whether an object comes from the controller, which is assumed for all that this run did not create."""
         return LABEL_RUN not in labels_of(obj)
 
-    def _resource(self, cluster: Cluster) -> Resource:
+    def _resource(self, cluster: ConnectedCluster) -> Resource:
         cluster.client.discovery.forget()  # the manifests of `apply` may have added the CRD
         try:
             return cluster.resource(API, KIND)

@@ -17,7 +17,7 @@ from pytest_k8sha.systems.helm.releases.pod_failures import PodFailure, diagnose
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.systems.helm.releases.containers.inspector import Inspector
 

@@ -18,7 +18,7 @@ from pytest_k8sha.core.model import Impact, nonce
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.systems.helm.releases.objects import ReleaseObjects
     from pytest_k8sha.systems.helm.releases.writes import Write

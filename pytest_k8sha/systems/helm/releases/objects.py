@@ -23,7 +23,7 @@ from pytest_k8sha.systems.helm.releases import simulation
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.systems.helm.releases.writes import Write
 

@@ -12,7 +12,7 @@ from pytest_k8sha.systems.helm.releases.objects import pods_of
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 _CREATION_RETRY = 3.0

@@ -25,7 +25,7 @@ from pytest_k8sha.systems.helm.releases.objects import ReleaseObjects, hook_even
 from pytest_k8sha.systems.helm.releases.writes import Write, WriteRecorder
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.systems.helm.releases.configuration import Configuration
     from pytest_k8sha.systems.helm.releases.masking import ValueMask
     from pytest_k8sha.systems.helm.releases.pod_failures import PodFailure

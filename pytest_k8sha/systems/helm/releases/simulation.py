@@ -13,7 +13,7 @@ from pytest_k8sha.core.kubernetes.storage import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 _NEVER = [

@@ -21,7 +21,7 @@ from pytest_k8sha.whatif.change.manifests import Key
 if TYPE_CHECKING:
     import urllib3
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.core.kubernetes.objects import Object
 

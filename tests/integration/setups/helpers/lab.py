@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.model import Run

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Self
 
 import pytest
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.availability.disruptions import (
     draining,
     node_loss,
@@ -18,7 +19,6 @@ from pytest_k8sha.checks.availability.disruptions import (
     zones,
 )
 from pytest_k8sha.checks.availability.networking import cluster_dns, sessions
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.errors import NotEvaluated, TransportError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge

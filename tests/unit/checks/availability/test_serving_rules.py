@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.availability.disruptions import (
     baseline,
     draining,
@@ -19,7 +20,6 @@ from pytest_k8sha.checks.availability.disruptions import (
 )
 from pytest_k8sha.checks.availability.networking import ingress_controllers, sessions
 from pytest_k8sha.checks.availability.stateful import data_persistence
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.kubernetes.well_known_labels import CONTROL_PLANE
 from pytest_k8sha.core.model import Verdict

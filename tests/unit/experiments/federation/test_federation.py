@@ -12,9 +12,9 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.api.fleet import Fleet
 from pytest_k8sha.checks.failover import endpoints, service_dns
 from pytest_k8sha.checks.failover import propagation as propagation_checks
-from pytest_k8sha.clusters.fleet import Fleet
 from pytest_k8sha.core.errors import (
     ApiError,
     FileProblems,

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.availability.disruptions import rolling_update, rollouts
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import UsageError, WaitTimeout
 from pytest_k8sha.core.model import Verdict

@@ -12,8 +12,8 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.failover import fleet
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.core import clock

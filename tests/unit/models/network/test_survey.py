@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
+from pytest_k8sha.api.cluster import Cluster
+from pytest_k8sha.api.fleet import Fleet
 from pytest_k8sha.checks.tenancy.network_isolation import network
 from pytest_k8sha.checks.tenancy.network_isolation.survey import METADATA, metadata_service
-from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.fleet import Fleet
 from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.provisioner import ClusterProvisioner

@@ -26,7 +26,7 @@ from pytest_k8sha.models.workloads.results import code_of, require
 from pytest_k8sha.models.workloads.unread_kinds import OPERATOR_WORKLOAD
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.workloads.manifests import Manifests
 

@@ -24,7 +24,7 @@ from pytest_k8sha.models.backups.objects import is_redacted
 from pytest_k8sha.models.workloads.pod_references import references
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.dependencies.edges import Source
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.models.backups.objects import ClusterObjects
