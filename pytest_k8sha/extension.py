@@ -5,7 +5,7 @@ Names are imported on first use, so that declaring a system imports no Kubernete
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
@@ -29,13 +29,11 @@ if TYPE_CHECKING:
     )
     from pytest_k8sha.checks.restore.databases.dump_restore import DumpRestore as DumpRestore
     from pytest_k8sha.checks.restore.databases.dump_stores import DumpBucket
-    from pytest_k8sha.checks.restore.databases.physical_recovery import PhysicalBackup
     from pytest_k8sha.checks.restore.databases.restorable import (
         RestorableDatabase as RestorableDatabase,
     )
     from pytest_k8sha.checks.restore.rebuild.support import RebuildSupport
     from pytest_k8sha.checks.restore.volumes import ClaimSource
-    from pytest_k8sha.cli.subcommands import Subcommand
     from pytest_k8sha.clusters.cleanup.undo import UndoHandler as UndoHandler
     from pytest_k8sha.clusters.cleanup.undo import begin, end
     from pytest_k8sha.clusters.kube.changes import DeploymentTool as DeploymentTool
@@ -85,9 +83,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.safety.free_text import redact_text as redact_text
     from pytest_k8sha.core.verdicts.judge import Judge as Judge
     from pytest_k8sha.core.wait import eventually as eventually
-    from pytest_k8sha.drills.step_kinds.backups import DatastoreBackup
-    from pytest_k8sha.drills.step_kinds.workflow_engines import WorkflowEngine as WorkflowEngine
-    from pytest_k8sha.drills.step_kinds.workflow_engines import WorkflowStatus as WorkflowStatus
     from pytest_k8sha.experiments.backups.plan import ApplicationPlan, Plan, RestorePlanSection
     from pytest_k8sha.experiments.databases.engine import Endpoint as Endpoint
     from pytest_k8sha.experiments.databases.engine import Engine as Engine
@@ -102,6 +97,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.experiments.failover.plan import MechanismKind as MechanismKind
     from pytest_k8sha.experiments.failover.scenarios.alert_watch import AlertSource as AlertSource
     from pytest_k8sha.experiments.failover.scenarios.alert_watch import AlertWatcher as AlertWatcher
+    from pytest_k8sha.experiments.failover.workflow_engines import WorkflowEngine as WorkflowEngine
+    from pytest_k8sha.experiments.failover.workflow_engines import WorkflowStatus as WorkflowStatus
     from pytest_k8sha.experiments.faults.engine import ChaosEngine as ChaosEngine
     from pytest_k8sha.experiments.faults.engine import ContainerKiller as ContainerKiller
     from pytest_k8sha.experiments.faults.engine import ManifestEngine as ManifestEngine
@@ -165,7 +162,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.models.workloads.operators import WorkloadOperator as WorkloadOperator
     from pytest_k8sha.models.workloads.resource_checks import Problem as Problem
     from pytest_k8sha.models.workloads.resource_checks import resource_check as resource_check
-    from pytest_k8sha.results.store import Store
 
     begin_fault = begin
     end_fault = end
@@ -233,8 +229,8 @@ _EXPORTS = {
     "AlertWatcher": "experiments.failover.scenarios.alert_watch:AlertWatcher",
     "FederationEngine": "experiments.federation.engines:FederationEngine",
     "HubEngine": "experiments.federation.hub:HubEngine",
-    "WorkflowEngine": "drills.step_kinds.workflow_engines:WorkflowEngine",
-    "WorkflowStatus": "drills.step_kinds.workflow_engines:WorkflowStatus",
+    "WorkflowEngine": "experiments.failover.workflow_engines:WorkflowEngine",
+    "WorkflowStatus": "experiments.failover.workflow_engines:WorkflowStatus",
     "ChaosEngine": "experiments.faults.engine:ChaosEngine",
     "ContainerKiller": "experiments.faults.engine:ContainerKiller",
     "ManifestEngine": "experiments.faults.engine:ManifestEngine",
@@ -338,10 +334,6 @@ class AddOn:
     virtual_addresses: Sequence[VirtualAddressSystem] | Lazy = ()
     usage_support: Sequence[UsageSupport] | Lazy = ()
     """What it adds to the checks of resource usage, such as the number of pod addresses of a node."""
-    internal_imports: (
-        Sequence[Callable[[Mapping[str, Object], Collection[str]], Iterable[str]]] | Lazy
-    ) = ()
-    """Given the ServiceImports by ``NAMESPACE/NAME`` and the Services, returns those that only the system uses."""
     rebuild_support: Sequence[RebuildSupport] | Lazy = ()
     """What it would recreate after the loss of the cluster, what it needs for that, and the pods of its recoveries."""
 
@@ -381,7 +373,6 @@ class FailoverTool:
     mechanisms: Sequence[MechanismKind] | Lazy = ()
     alert_sources: Sequence[AlertSource] | Lazy = ()
     workflow_engines: Sequence[WorkflowEngine] | Lazy = ()
-    subcommands: Sequence[Subcommand] | Lazy = ()
 
 
 @dataclass(kw_only=True, eq=False)
@@ -405,8 +396,7 @@ class IngressSystem:
 
 @dataclass(kw_only=True, eq=False)
 class StorageSystem:
-    """What a backup tool, a datastore or an object store adds. Each field is a list, or a `Lazy.part` that names
-    one.
+    """What a backup tool or an object store adds. Each field is a list, or a `Lazy.part` that names one.
 
     For example::
 
@@ -417,17 +407,12 @@ class StorageSystem:
     plan_sections: Sequence[RestorePlanSection] | Lazy = ()
     plan_validators: Sequence[Callable[[Plan], None]] | Lazy = ()
     """Validates the files that a restore plan refers to, and raises `FileProblems`."""
-    datastore_backups: Sequence[DatastoreBackup] | Lazy = ()
     claim_sources: Sequence[ClaimSource] | Lazy = ()
     backup_tools: Sequence[BackupTool] | Lazy = ()
     """Says which claims the system backs up on a schedule."""
     dump_buckets: Sequence[Callable[[ApplicationPlan], DumpBucket]] | Lazy = ()
     """Opens the bucket with the database dumps of an application."""
     ledger_stores: Sequence[LedgerStore] | Lazy = ()
-    record_stores: Sequence[tuple[str, Callable[[str], Store]]] | Lazy = ()
-    """A URL scheme, such as ``s3``, and the function that opens a store of nightly records with that scheme."""
-    physical_backups: Sequence[Callable[[Plan], list[PhysicalBackup]]] | Lazy = ()
-    """Returns the database backups in a restore plan that the ``recover`` step of a drill can name."""
 
 
 if not TYPE_CHECKING:  # hidden from type checkers, so that they report a misspelled name

@@ -56,7 +56,7 @@ COMMANDS = {
         "Check that a record or an evidence pack is complete and unchanged.",
     ),
     "fleet": ("production.fleet", "Compare many clusters."),
-    "failover": ("failover", "Move a service between clusters with a failover plan."),
+    "failover": ("failover.failover", "Move a service between clusters with a failover plan."),
     "drill": ("drills.drill", "Check and run disaster drills."),
     "bcp": ("audits.bcp", "Validate business continuity files; generate the plan and runbooks."),
     "calendar": ("audits.bcp", "Show the drills of the year: due, overdue, done."),

@@ -9,7 +9,6 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.restore.databases.physical_recovery import find_backup
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.verbs import conditions, sources
 from pytest_k8sha.core import renamed_tests
@@ -29,9 +28,10 @@ from pytest_k8sha.drills.spec import (
     Workflow,
     step_id,
 )
-from pytest_k8sha.drills.step_kinds import workflow_engines
 from pytest_k8sha.experiments.backups import plan as restore_plan
+from pytest_k8sha.experiments.failover import workflow_engines
 from pytest_k8sha.experiments.faults.spec import ExperimentSpec, Metadata, Spec
+from pytest_k8sha.systems.postgres.recovery.verdicts import find_backup
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.drill import Drill

@@ -1,17 +1,16 @@
-"""Where the records of nights are kept: a folder, or a prefix in a bucket of an S3 service."""
+"""Where the records of nights and drills are kept. `pytest_k8sha.nightly.stores` adds buckets."""
 
 from __future__ import annotations
 
 import errno
 import shutil
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Protocol
 
 from pytest_k8sha.core import files, limits
-from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
-from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.core.errors import EnvironmentFailure
 
 
 class Store(Protocol):
@@ -31,43 +30,6 @@ class Store(Protocol):
 
     def delete(self, folder: str) -> None:
         """Deletes the objects below ``folder/``."""
-
-
-RECORD_STORES: ExtensionPoint[tuple[str, Callable[[str], Store]]] = ExtensionPoint(
-    "StorageSystem.record_stores", tuple
-)
-
-
-def open_store(location: str) -> Store:
-    """Opens a folder or bucket without sending a request. Raises `UsageError`."""
-    scheme, is_url, _ = location.partition("://")
-    if not is_url:
-        return FolderStore(Path(location))
-
-    open_url = dict(RECORD_STORES).get(scheme)
-    if open_url is None:
-        raise UsageError(
-            "this is not a valid bucket URL", value=location, remedy="write s3://BUCKET/PREFIX"
-        )
-    return open_url(location)
-
-
-def split_bucket(location: str) -> tuple[str, str]:
-    """Returns the bucket and the prefix of ``s3://BUCKET/PREFIX``. Raises `UsageError`."""
-    bucket, _, prefix = location.removeprefix("s3://").partition("/")
-    # A secret key can contain a slash, which puts the @ into the prefix.
-    authority = location.split("://", 1)[-1].partition("/")[0]
-    if "@" in authority or (":" in authority and "@" in location):
-        raise UsageError(
-            "a bucket URL cannot have credentials",
-            remedy="write s3://BUCKET/PREFIX, and set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
-        )
-
-    if not location.startswith("s3://") or not bucket:
-        raise UsageError(
-            "this is not a valid bucket URL", value=location, remedy="write s3://BUCKET/PREFIX"
-        )
-    return bucket, f"{prefix.strip('/')}/".lstrip("/")
 
 
 def size_limit(key: str) -> int:

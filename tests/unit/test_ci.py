@@ -138,7 +138,7 @@ def test_lanes_go_by_name_and_group() -> None:
     ):
         assert lanes.chosen(known, [word]) != []
     assert {lane.name for lane in lanes.chosen(known, ["mutants", "unit"])} > {
-        "unit/rules",
+        "unit/catalogue",
         "unit/slow",
         "matrix",
     }
@@ -166,7 +166,7 @@ def test_a_lane_depends_on_all_but_pages_and_other_tests() -> None:
         "tests/kind/serving_stage.py",
     ]
     assert [*filter(known["production"].depends_on, noticed + unnoticed)] == noticed
-    assert all(map(known["unit/rules"].depends_on, unnoticed))
+    assert all(map(known["unit/catalogue"].depends_on, unnoticed))
 
 
 def test_a_comment_makes_no_dependency() -> None:

@@ -254,7 +254,8 @@ def _download(location: str, folder: Path) -> Path:
     from pytest_k8sha.nightly.night import SARIF
     from pytest_k8sha.nightly.night_index import copy_index
     from pytest_k8sha.nightly.stored_history import record_keys
-    from pytest_k8sha.results.store import FolderStore, open_store
+    from pytest_k8sha.nightly.stores import open_store
+    from pytest_k8sha.results.store import FolderStore
 
     store = open_store(location)
     copy = FolderStore(folder)

@@ -9,14 +9,13 @@ import click
 
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.experiments import chaos_run
-from pytest_k8sha.cli.subcommands import ExtensibleGroup
 from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
     from pytest_k8sha.lint.engine.shapes import Bundle
 
 
-@click.group("chaos", cls=ExtensibleGroup)
+@click.group("chaos")
 def chaos() -> None:
     """Lint and run chaos experiments."""
 

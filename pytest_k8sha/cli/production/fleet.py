@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from pytest_k8sha.cli import console, options
-from pytest_k8sha.cli.subcommands import ExtensibleGroup
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.settings import Settings
 
@@ -21,7 +20,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.models.fleet.overview import Overview
 
 
-@click.group("fleet", cls=ExtensibleGroup)
+@click.group("fleet")
 def fleet() -> None:
     """Compare many clusters."""
 

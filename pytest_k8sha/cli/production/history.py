@@ -149,7 +149,7 @@ def _sources(locations: tuple[str, ...], folder: Path) -> Sources:
     """
     from pytest_k8sha.nightly.history.nights import Sources
     from pytest_k8sha.nightly.stored_history import add_store
-    from pytest_k8sha.results.store import open_store
+    from pytest_k8sha.nightly.stores import open_store
 
     sources = Sources()
     for location in locations:

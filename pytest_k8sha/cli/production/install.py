@@ -240,7 +240,7 @@ def _nightly_arguments() -> list[str]:
 def _check_bucket(bucket: str) -> None:
     """Raises `UsageError` for a bucket URL that is invalid or has a credential."""
     from pytest_k8sha.core.safety import written_credentials
-    from pytest_k8sha.results.store import split_bucket
+    from pytest_k8sha.nightly.stores import split_bucket
 
     if written_credentials.first_line_in(bucket):
         remedy = "put AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY into the job's Secret"

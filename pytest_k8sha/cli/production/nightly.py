@@ -332,7 +332,7 @@ def _check_listen_address(address: str) -> None:
 def _trials(records: str, stack: ExitStack) -> Path | None:
     """Returns a folder with the trials of the store, which exists until ``stack`` closes. None if there are none."""
     from pytest_k8sha.nightly.stored_history import fetch_trials
-    from pytest_k8sha.results.store import open_store
+    from pytest_k8sha.nightly.stores import open_store
 
     try:
         trials = fetch_trials(open_store(records), stack.enter_context(temporary.folder()))
@@ -456,7 +456,7 @@ def _night(records: str, name: str | None, clusters: list[str], shards: int) -> 
     """Opens the store and returns the night. Raises `UsageError` if its name is invalid or was already reported."""
     from pytest_k8sha.nightly.baseline import NIGHT, Baseline
     from pytest_k8sha.nightly.night import Night, default_name
-    from pytest_k8sha.results.store import open_store
+    from pytest_k8sha.nightly.stores import open_store
 
     name = name or default_name()
     if not re.fullmatch(NIGHT, name):

@@ -6,16 +6,15 @@ import json
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from hashlib import file_digest, sha256
-from pathlib import Path
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.providers.local import sealing
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import Inconclusive, UsageError
+from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict, nonce
-from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.drills.context import Context, StepOutcome
 from pytest_k8sha.drills.monitor import UNKNOWN
+from pytest_k8sha.drills.step_kinds import etcd_snapshots
 from pytest_k8sha.drills.step_kinds.restore_outcome import with_findings
 from pytest_k8sha.experiments.backups.manifests import backup as manifests
 from pytest_k8sha.experiments.backups.manifests import completeness, selection, verification
@@ -27,52 +26,23 @@ from pytest_k8sha.experiments.probes.outage import Fault
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.drills.spec import DrillStep, Restore, Snapshot
-
-
-class DatastoreBackup(Protocol):
-    """Backs up and restores the datastore of a control plane. ``name`` is its name in a drill file. A snapshot is any
-    object whose attribute ``path`` is its file."""
-
-    name: str
-
-    def take(self, cluster: Cluster) -> tuple[Any, StepOutcome]:
-        """Saves a snapshot in the cluster's private folder. The drill uses it only if the outcome has passed."""
-
-    def read(self, cluster: Cluster, path: Path) -> Any:
-        """Returns the snapshot in a file. Raises `Inconclusive` if it cannot be restored on this cluster."""
-
-    def restore(self, cluster: Cluster, snapshot: Any) -> StepOutcome:
-        """Replaces the data of all members, including those that a fault has stopped."""
-
-
-DATASTORE_BACKUPS: ExtensionPoint[DatastoreBackup] = ExtensionPoint(
-    "StorageSystem.datastore_backups", DatastoreBackup
-)
-
-
-def _datastore(name: str) -> DatastoreBackup:
-    datastores = {datastore.name: datastore for datastore in DATASTORE_BACKUPS}
-    if name not in datastores:
-        raise UsageError(
-            "no installed system backs up this datastore", value=name, allowed=datastores
-        )
-    return datastores[name]
+    from pytest_k8sha.systems.etcd.restore_result import ExaminedSnapshot
 
 
 @dataclass(frozen=True)
 class _Backup:
-    """A backup. ``period`` is when it was taken, if known. ``content`` is a snapshot of ``datastore``, or else a
+    """A backup. ``period`` is when it was taken, if known. ``content`` is a snapshot of etcd, or else a
     backup of manifests. The drill has created its ``own_namespaces``."""
 
     content: Any
     period: tuple[datetime, datetime] | None = None
-    datastore: DatastoreBackup | None = None
+    is_etcd: bool = False
     from_local_cluster: bool = False
     own_namespaces: frozenset[str] = frozenset()
 
     @property
     def details(self) -> dict[str, object]:
-        if self.datastore is None:
+        if not self.is_etcd:
             digest = sha256(json.dumps(self.content.digests, sort_keys=True).encode())
         else:
             with self.content.path.open("rb") as file:
@@ -96,9 +66,10 @@ class Backups:
         """Takes a backup, and keeps it under its name for a later restore step."""
         cluster = self._context.environment.cluster(step.cluster)
         start = self._context.recorder.wall()
-        datastore = None if snapshot.of == "manifests" else _datastore(snapshot.of)
-        if datastore:
-            content, outcome = datastore.take(cluster)
+        is_etcd = snapshot.of == "etcd"
+        content: ExaminedSnapshot | manifests.Backup
+        if is_etcd:
+            content, outcome = etcd_snapshots.take(cluster)
             if outcome.verdict is not Verdict.PASSED:
                 return outcome
             namespaces = set()
@@ -110,7 +81,7 @@ class Backups:
         backup = self._snapshots[snapshot.name] = _Backup(
             content,
             (start, self._context.recorder.wall()),
-            datastore,
+            is_etcd,
             sealing.is_local(cluster.state),
             frozenset(filter(cluster.guard.owns, namespaces)),
         )
@@ -129,7 +100,7 @@ class Backups:
             context.monitor.faults.append(fault)
             context.fault = context.fault or fault
 
-        if backup.datastore is None:
+        if not backup.is_etcd:
             # Between local clusters, the drill defines the nodes. Added ones would hide a standby that is too small.
             simulate = not backup.from_local_cluster
             opt_out = "set `isolated: false` under `restore` in the drill"
@@ -143,7 +114,7 @@ class Backups:
             for experiment in context.experiments:
                 if experiment.cluster is cluster and experiment.spec.spec.members:
                     experiment.mark_undone()  # the restore replaces the lost members
-            outcome = backup.datastore.restore(cluster, backup.content)
+            outcome = etcd_snapshots.restore(cluster, backup.content)
 
         if (
             context.armed
@@ -160,8 +131,7 @@ class Backups:
         """Returns the backup that a restore step names: a file, or the result of an earlier step."""
         folder = self._context.drill.path.parent
         if source.etcd:
-            datastore = _datastore("etcd")
-            return _Backup(datastore.read(cluster, folder / source.etcd), datastore=datastore)
+            return _Backup(etcd_snapshots.read(cluster, folder / source.etcd), is_etcd=True)
 
         if source.manifests:
             backup = manifests.read(folder / source.manifests)

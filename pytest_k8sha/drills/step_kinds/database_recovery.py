@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.restore.databases.physical_recovery import find_backup
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.durations import text_of
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.drills.context import Context, StepOutcome
 from pytest_k8sha.experiments.backups import plan, real_restores
+from pytest_k8sha.systems.postgres.recovery.verdicts import find_backup
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.spec import DrillStep, Recover

@@ -13,7 +13,7 @@ from pytest_k8sha.core.durations import text_of
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.network.addresses import join_host_port
 from pytest_k8sha.drills.context import Context, StepOutcome
-from pytest_k8sha.drills.step_kinds.workflow_engines import WorkflowStatus, select
+from pytest_k8sha.experiments.failover.workflow_engines import WorkflowStatus, select
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster

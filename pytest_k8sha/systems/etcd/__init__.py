@@ -1,12 +1,9 @@
 """Support for etcd: the health of its members, its snapshots, and restores."""
 
-from pytest_k8sha.extension import Lazy, StorageSystem, System
+from pytest_k8sha.extension import Lazy, System
 
 SYSTEM = System(
     "etcd",
     __name__,
-    provides=[
-        StorageSystem(datastore_backups=Lazy.part(".datastore_backups:DATASTORE_BACKUPS")),
-        Lazy("Check", ".checks:CHECKS"),
-    ],
+    provides=[Lazy("Check", ".checks:CHECKS")],
 )

@@ -6,10 +6,7 @@ SYSTEM = System(
     "HAProxy",
     __name__,
     provides=[
-        FailoverTool(
-            mechanisms=Lazy.part(".failover_mechanisms:FAILOVER_MECHANISMS"),
-            subcommands=Lazy.part(".subcommands:SUBCOMMANDS"),
-        ),
+        FailoverTool(mechanisms=Lazy.part(".failover_mechanisms:FAILOVER_MECHANISMS")),
         Lazy("Check", ".checks:CHECKS"),
         LintSupport(text_formats=Lazy.part(".text_formats:TEXT_FORMATS")),
     ],

@@ -3,7 +3,7 @@ serve it and no lost cluster."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING
@@ -12,7 +12,6 @@ from pytest_k8sha.checks.failover.service_dns import NETWORK_CONTROLS
 from pytest_k8sha.clusters.identity import ClusterSubject, duplicates
 from pytest_k8sha.core.errors import TransportError
 from pytest_k8sha.core.kubernetes.conditions import conditions_of, is_condition_true
-from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import at_once
 from pytest_k8sha.extension import (
     Cause,
@@ -23,6 +22,7 @@ from pytest_k8sha.extension import (
     eventually,
     redact_text,
 )
+from pytest_k8sha.systems.submariner.internal_imports import internal_imports
 
 if TYPE_CHECKING:
     from pytest_k8sha.experiments.federation.plan import Plan
@@ -39,12 +39,6 @@ WANTED = {"Valid": "True", "Ready": "True", "Conflict": "False"}
 READ_TIMEOUT = 30.0
 """Timeout in seconds for reading a cluster's exports and imports."""
 
-INTERNAL_IMPORTS: ExtensionPoint[
-    Callable[[Mapping[str, Object], Collection[str]], Iterable[str]]
-] = ExtensionPoint("AddOn.internal_imports", Callable)
-"""Functions that yield the imports that an implementation keeps for itself. Each gets the imports of one cluster and
-the services of the fleet, all by NAMESPACE/NAME."""
-
 
 @dataclass
 class ClusterSetMember:
@@ -57,8 +51,8 @@ class ClusterSetMember:
     imports: dict[str, Object] = field(default_factory=dict)
 
     def usable_imports(self, services: Collection[str]) -> dict[str, Object]:
-        """Returns the imports that pods use, without those that an implementation keeps for itself."""
-        internal = {key for find in INTERNAL_IMPORTS for key in find(self.imports, services)}
+        """Returns the imports that pods use, without those that Submariner keeps for itself."""
+        internal = set(internal_imports(self.imports, services))
         return {
             key: service_import
             for key, service_import in self.imports.items()

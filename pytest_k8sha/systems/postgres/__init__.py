@@ -12,10 +12,7 @@ SYSTEM = System(
             engines=Lazy.part(".database:ENGINE"),
             remedies=Lazy.part(".failover_remedies:FAILOVER_REMEDIES"),
         ),
-        StorageSystem(
-            plan_sections=Lazy.part(".recovery.plan:RESTORE_PLAN_SECTIONS"),
-            physical_backups=Lazy.part(".recovery.verdicts:PHYSICAL_BACKUPS"),
-        ),
+        StorageSystem(plan_sections=Lazy.part(".recovery.plan:RESTORE_PLAN_SECTIONS")),
         Lazy("Check", ".recovery.checks:CHECKS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
     ],

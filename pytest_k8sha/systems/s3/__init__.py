@@ -6,10 +6,7 @@ SYSTEM = System(
     "S3",
     __name__,
     provides=[
-        StorageSystem(
-            dump_buckets=Lazy.part(".dump_buckets:DUMP_BUCKETS"),
-            record_stores=Lazy.part(".record_stores:RECORD_STORES"),
-        ),
+        StorageSystem(dump_buckets=Lazy.part(".dump_buckets:DUMP_BUCKETS")),
         Lazy("Check", ".checks:CHECKS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
     ],

@@ -1,6 +1,6 @@
 """Support for Submariner."""
 
-from pytest_k8sha.extension import AddOn, Lazy, ReadRule, System
+from pytest_k8sha.extension import Lazy, ReadRule, System
 
 GROUP = "submariner.io"
 
@@ -13,7 +13,6 @@ SYSTEM = System(
         )
     ],
     provides=[
-        AddOn(internal_imports=Lazy.part(".internal_imports:INTERNAL_IMPORTS")),
         Lazy("Check", ".checks:CHECKS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
         Lazy("RangeSource", ".address_ranges:ADDRESS_RANGES"),

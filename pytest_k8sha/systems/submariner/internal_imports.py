@@ -12,7 +12,7 @@ SOURCE = ("lighthouse.submariner.io/sourceNamespace", "multicluster.kubernetes.i
 no pod uses (submariner-io/lighthouse, pkg/agent/controller)."""
 
 
-def _internal_imports(
+def internal_imports(
     imports: Mapping[str, Mapping[str, Any]], services: Collection[str]
 ) -> Iterator[str]:
     """Yields the copies that Submariner keeps in its own namespaces: NAME-NAMESPACE-CLUSTER for each export, and
@@ -32,6 +32,3 @@ def _internal_imports(
         has_other_source = source not in {"/", key}
         if is_named_as_copy or has_other_source:
             yield key
-
-
-INTERNAL_IMPORTS = [_internal_imports]

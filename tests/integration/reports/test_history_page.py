@@ -12,7 +12,7 @@ from click.testing import CliRunner
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.core import clock
 from pytest_k8sha.nightly.stored_history import write_page
-from pytest_k8sha.results.store import open_store
+from pytest_k8sha.nightly.stores import open_store
 from tests.integration.helpers import s3
 from tests.integration.helpers.browser import (
     LAPTOP,

@@ -24,6 +24,7 @@ from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.drills import controls
 from pytest_k8sha.drills.continuity import files
 from pytest_k8sha.drills.continuity.period import Period
+from pytest_k8sha.nightly import stores
 from pytest_k8sha.results import store
 from pytest_k8sha.results.formats import pdf
 from tests.unit import history_sample, year_sample
@@ -450,7 +451,7 @@ def test_a_remote_store_is_read(
     """Its exceptions come with it."""
     bucket = tmp_path_factory.mktemp("bucket")
     write_night(bucket, day_of("01-01"))
-    monkeypatch.setattr(store, "open_store", lambda _: store.FolderStore(bucket / "k8sha-records"))
+    monkeypatch.setattr(stores, "open_store", lambda _: store.FolderStore(bucket / "k8sha-records"))
     assert pack("--no-pdf --records s3://bucket")["nights"]["checked"] == 1
     assert "nightly/2025-01-01/findings.sarif" in archive.read(PACK)
 

@@ -8,7 +8,7 @@ from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.drills import files
 from pytest_k8sha.drills.step_kinds import workflows
-from pytest_k8sha.drills.step_kinds.workflow_engines import WorkflowStatus
+from pytest_k8sha.experiments.failover.workflow_engines import WorkflowStatus
 from pytest_k8sha.systems.argo_workflows import SYSTEM
 from tests.drill_files import drill_file
 

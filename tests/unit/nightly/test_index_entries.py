@@ -14,7 +14,7 @@ from pytest_k8sha.core.catalogue import system_checks
 from pytest_k8sha.core.notifications.delivery import Notification, with_index
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.drills.continuity.index import reader
-from pytest_k8sha.results.store import open_store
+from pytest_k8sha.nightly.stores import open_store
 from tests.unit.audits.command import k8sha
 from tests.unit.audits.packs import write_key
 from tests.unit.nightly.test_nightly import CHECK, failed

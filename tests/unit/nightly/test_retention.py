@@ -8,7 +8,7 @@ import shutil
 
 import pytest
 
-from pytest_k8sha.results.store import open_store
+from pytest_k8sha.nightly.stores import open_store
 from tests.unit.nightly.test_nightly import NIGHTS, OUT
 
 

@@ -7,10 +7,6 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.restore.databases.physical_recovery import (
-    PhysicalBackup,
-    PhysicalRecoveryResult,
-)
 from pytest_k8sha.core.durations import format_duration, text_of
 from pytest_k8sha.core.errors import (
     EnvironmentFailure,
@@ -18,6 +14,7 @@ from pytest_k8sha.core.errors import (
     Inconclusive,
     NotEvaluated,
     RequestError,
+    UsageError,
 )
 from pytest_k8sha.core.finding import Finding, Subject
 from pytest_k8sha.core.kubernetes.timestamps import format_timestamp
@@ -66,8 +63,16 @@ _REMEDIES = {
 
 
 @dataclass(frozen=True)
+class PhysicalRecoveryResult:
+    """The findings of one recovery, and its entry for the table of recovery points."""
+
+    findings: list[Finding]
+    restore: RealRestore
+
+
+@dataclass(frozen=True)
 class PostgresBackup:
-    """See `PhysicalBackup`."""
+    """A backup in the restore plan that can be recovered on this machine."""
 
     plan: PostgresBackupPlan
     workdir: Path
@@ -84,6 +89,7 @@ class PostgresBackup:
     def recover(
         self, cluster: Cluster | None, check_abort: Callable[[], None]
     ) -> PhysicalRecoveryResult:
+        """Recovers and checks the data, and removes it. ``check_abort`` stops that by raising `Inconclusive`."""
         recovery = PostgresRecovery(self.plan)
         findings: list[Finding] = []
         try:
@@ -222,7 +228,7 @@ class PostgresBackup:
         return Subject(f"{self.name}: {aspect}" if aspect else self.name, about=self.plan.ref)
 
 
-def backups_of(plan: Plan) -> list[PhysicalBackup]:
+def backups_of(plan: Plan) -> list[PostgresBackup]:
     """Returns the backups in the section ``postgres`` of a restore plan."""
     section = plan.postgres
     if section is None:
@@ -232,4 +238,9 @@ def backups_of(plan: Plan) -> list[PhysicalBackup]:
     ]
 
 
-PHYSICAL_BACKUPS = [backups_of]
+def find_backup(plan: Plan, name: str) -> PostgresBackup:
+    """Returns the backup with this name. Raises `UsageError`."""
+    backups = {backup.name: backup for backup in backups_of(plan)}
+    if name not in backups:
+        raise UsageError("the restore plan has no such backup", value=name, allowed=backups)
+    return backups[name]

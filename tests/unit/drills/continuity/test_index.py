@@ -16,7 +16,8 @@ from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.drills.continuity.index import entries, reader, writer
 from pytest_k8sha.drills.continuity.index.writer import IndexWriter
 from pytest_k8sha.nightly.night_index import copy_index
-from pytest_k8sha.results.store import FolderStore, open_store
+from pytest_k8sha.nightly.stores import open_store
+from pytest_k8sha.results.store import FolderStore
 
 
 class PlainStore:

@@ -1,4 +1,4 @@
-"""A system adds a failover mechanism and a subcommand without a change to the core."""
+"""A system adds a failover mechanism without a change to the core."""
 
 from __future__ import annotations
 
@@ -6,13 +6,11 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-import click
 import pytest
 import yaml
 from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.cli.subcommands import ExtensibleGroup, Subcommand
 from pytest_k8sha.core import registry
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.plan_file import PlanModel
@@ -107,20 +105,3 @@ def test_a_taken_name_is_refused(provide: Provide, name: str) -> None:
     provide("FailoverTool.mechanisms", plans.MechanismKind(name, BalancerSettings, Balancer))
     with pytest.raises(UsageError, match="k8sha_balancer"):
         plans.installed_kinds()
-
-
-def test_a_subcommand_is_added_to_its_group_and_replaces_none(provide: Provide) -> None:
-    def command(name: str, output: str) -> click.Command:
-        return click.Command(name, callback=lambda: click.echo(output))
-
-    group = ExtensibleGroup("fleet", [command("status", "own")])
-    added = [("fleet", "cost"), ("fleet", "status"), ("chaos", "replay")]
-    provide(
-        "FailoverTool.subcommands",
-        *(Subcommand(parent, command(name, "added")) for parent, name in added),
-    )
-    assert group.list_commands(click.Context(group)) == ["cost", "status"]
-    assert [CliRunner().invoke(group, [name]).output for name in ("cost", "status")] == [
-        "added\n",
-        "own\n",
-    ]

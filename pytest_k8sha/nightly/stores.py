@@ -1,4 +1,4 @@
-"""Keeps the records of `k8sha nightly` in an S3 bucket."""
+"""Opens the store of `k8sha nightly`: a folder, or a prefix in a bucket of an S3 service."""
 
 from __future__ import annotations
 
@@ -6,21 +6,48 @@ import base64
 import hashlib
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from pathlib import Path
 
 from pytest_k8sha.core import limits
-from pytest_k8sha.extension import EnvironmentFailure
-from pytest_k8sha.results.store import size_limit, split_bucket
-from pytest_k8sha.systems.s3.bucket import s3_client
+from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.results.store import FolderStore, Store, size_limit
 
 _ALREADY_EXISTS = frozenset({"PreconditionFailed", "ConditionalRequestConflict"})
 """The error codes of a conditional write that another write has preceded."""
 _TEXT = "text/plain; charset=utf-8"
 
 
+def open_store(location: str) -> Store:
+    """Opens a folder or bucket without sending a request. Raises `UsageError`."""
+    if "://" in location:
+        return BucketStore(location)
+    return FolderStore(Path(location))
+
+
+def split_bucket(location: str) -> tuple[str, str]:
+    """Returns the bucket and the prefix of ``s3://BUCKET/PREFIX``. Raises `UsageError`."""
+    bucket, _, prefix = location.removeprefix("s3://").partition("/")
+    # A secret key can contain a slash, which puts the @ into the prefix.
+    authority = location.split("://", 1)[-1].partition("/")[0]
+    if "@" in authority or (":" in authority and "@" in location):
+        raise UsageError(
+            "a bucket URL cannot have credentials",
+            remedy="write s3://BUCKET/PREFIX, and set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
+        )
+
+    if not location.startswith("s3://") or not bucket:
+        raise UsageError(
+            "this is not a valid bucket URL", value=location, remedy="write s3://BUCKET/PREFIX"
+        )
+    return bucket, f"{prefix.strip('/')}/".lstrip("/")
+
+
 class BucketStore:
     """An S3 bucket. Uses boto3's default credentials, region and endpoint, such as ``AWS_ENDPOINT_URL``."""
 
     def __init__(self, location: str) -> None:
+        from pytest_k8sha.systems.s3.bucket import s3_client  # a folder does not need it
+
         self.location = location.rstrip("/")
         self._bucket, self._prefix = split_bucket(location)
         self._client = s3_client(attempts=5)
@@ -92,6 +119,3 @@ class BucketStore:
             raise EnvironmentFailure(
                 f"{self.location}/{key} cannot be used: {error}", remedy=remedy
             ) from error
-
-
-RECORD_STORES = [("s3", BucketStore)]

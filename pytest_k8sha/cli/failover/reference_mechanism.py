@@ -7,15 +7,14 @@ from pathlib import Path
 
 import click
 
-from pytest_k8sha.cli import options
-from pytest_k8sha.cli.failover import PLAN
-from pytest_k8sha.cli.subcommands import Subcommand
+from pytest_k8sha.cli import console, options
 from pytest_k8sha.core import commands
+from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.core.runtime.signals import Interruption
 
 
 @click.command("gate")
-@PLAN
+@click.argument("plan", type=click.Path(path_type=Path, dir_okay=False))
 @click.option(
     "--config", is_flag=True, help="Only print the HAProxy configuration, for your own instance."
 )
@@ -27,9 +26,7 @@ from pytest_k8sha.core.runtime.signals import Interruption
 @options.debug
 def gate(plan: Path, *, config: bool, state: Path | None) -> None:
     """Run the reference mechanism of a PLAN until interrupted: health checks, failover and fencing with HAProxy."""
-    from pytest_k8sha.cli import console
     from pytest_k8sha.experiments.failover import plan as plans
-    from pytest_k8sha.extension import EnvironmentFailure
     from pytest_k8sha.systems.haproxy import proxy as haproxy
     from pytest_k8sha.systems.haproxy.controller import Gatekeeper
 
@@ -74,12 +71,11 @@ def example(*, out: Path) -> None:
     interrupted. Writes its failover plan."""
     from contextlib import ExitStack
 
-    from pytest_k8sha.cli import console
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.clusters.provisioner import ClusterProvisioner
     from pytest_k8sha.clusters.run import RunFolder
     from pytest_k8sha.core.settings import Settings
-    from pytest_k8sha.extension import Cluster, UsageError
+    from pytest_k8sha.extension import Cluster
     from pytest_k8sha.systems.haproxy.example.environment import ExampleEnvironment
 
     settings = Settings.from_environment()
@@ -126,6 +122,3 @@ def example(*, out: Path) -> None:
             stopped.wait()
     finally:
         folder.close(clean=True)
-
-
-SUBCOMMANDS = [Subcommand("failover", gate), Subcommand("failover", example)]

@@ -1,4 +1,4 @@
-"""The snapshot and restore steps of a drill reach etcd through the extension point."""
+"""The snapshot and restore steps of a drill save and restore etcd."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ from pytest_k8sha.clusters.kube.etcd import EtcdAccess
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.drills.spec import Restore, Snapshot
+from pytest_k8sha.drills.step_kinds import etcd_snapshots
 from pytest_k8sha.drills.step_kinds.backups import Backups
-from pytest_k8sha.systems.etcd import datastore_backups
 from pytest_k8sha.systems.etcd.content import Difference
 from pytest_k8sha.systems.etcd.restore_result import ExaminedSnapshot
 from pytest_k8sha.systems.etcd.snapshot import Integrity
@@ -34,10 +34,10 @@ def backups(
         events.append("restored")
         return [SimpleNamespace(name="member-0", difference=difference)]
 
-    monkeypatch.setattr(datastore_backups, "new_snapshot", lambda *_: (snapshot, difference))
-    monkeypatch.setattr(datastore_backups, "restorable", lambda *_: snapshot)
-    monkeypatch.setattr(datastore_backups, "restore_members", restore_members)
-    monkeypatch.setattr(datastore_backups, "read_state", lambda _: SimpleNamespace(objects={}))
+    monkeypatch.setattr(etcd_snapshots, "new_snapshot", lambda *_: (snapshot, difference))
+    monkeypatch.setattr(etcd_snapshots, "restorable", lambda *_: snapshot)
+    monkeypatch.setattr(etcd_snapshots, "restore_members", restore_members)
+    monkeypatch.setattr(etcd_snapshots, "read_state", lambda _: SimpleNamespace(objects={}))
     cluster = SimpleNamespace(
         storage=SimpleNamespace(access=EtcdAccess(())),
         private=folder,

@@ -1,4 +1,4 @@
-"""``k8sha failover``: commands to the mechanism of a plan. Systems add subcommands of their own."""
+"""``k8sha failover``: commands to the mechanism of a plan."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import click
 
 from pytest_k8sha.cli import console, options
-from pytest_k8sha.cli.subcommands import ExtensibleGroup
+from pytest_k8sha.cli.failover import reference_mechanism
 from pytest_k8sha.core.errors import ImpactRefused, UsageError
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.settings import Settings
@@ -30,7 +30,7 @@ CLUSTER = click.option(
 )
 
 
-@click.group("failover", cls=ExtensibleGroup)
+@click.group("failover", commands=[reference_mechanism.gate, reference_mechanism.example])
 def failover() -> None:
     """Move a service from one cluster to another.
 

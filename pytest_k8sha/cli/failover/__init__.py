@@ -1,0 +1,1 @@
+"""The command ``k8sha failover``."""
