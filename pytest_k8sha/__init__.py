@@ -6,6 +6,8 @@ imports no client, no YAML and no HTTP.
 
 from __future__ import annotations
 
+from functools import cache
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 __version__ = "0.1.0"
@@ -72,77 +74,47 @@ if TYPE_CHECKING:
     chaos_mesh = build
 
 
-_EXPORTS = {
-    "NamespaceBackup": "clusters.methods.backup_verbs:NamespaceBackup",
-    "Cluster": "api.cluster:Cluster",
-    "Fleet": "api.fleet:Fleet",
-    "Writes": "clusters.methods.write_verbs:Writes",
-    "Response": "clusters.verbs.http_messages:Response",
-    "RequestFailed": "clusters.verbs.http_messages:RequestFailed",
-    "AccessResult": "core.assertions.answers:AccessResult",
-    "ReachResult": "core.assertions.answers:ReachResult",
-    "Run": "core.model:Run",
-    "RestorePlan": "experiments.backups.plan:RestorePlan",
-    "FederationPlan": "experiments.federation.plan:FederationPlan",
-    "DrillEnvironment": "experiments.failover.scenarios.environment:DrillEnvironment",
-    "Overview": "models.fleet.overview:Overview",
-    "Guest": "models.tenants.guests.model:Guest",
-    "Probe": "experiments.probes.availability:Probe",
-    "TrafficStats": "clusters.methods.resilience_verbs:TrafficStats",
-    "FederationEngine": "experiments.federation.engines:FederationEngine",
-    "Chaos": "plugin.fixture_support.chaos_fixture:Chaos",
-    "Options": "plugin.options:Options",
-    "Applier": "plugin.fixture_support.fixture_helpers:Applier",
-    "Diagnostics": "plugin.fixture_support.fixture_helpers:Diagnostics",
-    "ExecResult": "clusters.kube.streaming.execute:ExecResult",
-    "Inconclusive": "core.errors:Inconclusive",
-    "K8shaError": "core.errors:K8shaError",
-    "NotEvaluated": "core.errors:NotEvaluated",
-    "Finding": "core.finding:Finding",
-    "RootCause": "core.finding:RootCause",
-    "Impact": "core.model:Impact",
-    "ObjectRef": "core.model:ObjectRef",
-    "Severity": "core.model:Severity",
-    "Verdict": "core.model:Verdict",
-    "nonce": "core.model:nonce",
-    "apiread": "experiments.probes.api:apiread",
-    "apiwrite": "experiments.probes.api:apiwrite",
-    "availability": "experiments.probes.enforced_probe:availability",
-    "inside": "experiments.probes.pod_target:inside",
-    "Target": "experiments.probes.target:Target",
-    "Cause": "core.catalogue.declaration:Cause",
-    "check": "core.catalogue.declaration:check",
-    "expect_denied": "core.verdicts.denial:expect_denied",
-    "Judge": "core.verdicts.judge:Judge",
-    "Persona": "models.tenants.tenant:Persona",
-    "Tenant": "models.tenants.tenant:Tenant",
-    "chaos_mesh": "experiments.faults.chaos_mesh:build",
-    "Helm": "charts.client:Helm",
-    "Release": "systems.helm.releases.release:Release",
-    "ReleaseFailed": "systems.helm.releases.release:ReleaseFailed",
-    "ApiError": "core.errors:ApiError",
-    "engine_for": "experiments.faults.engines.registry:engine_for",
-    "Experiment": "experiments.faults.experiment:Experiment",
-    "experiment_spec": "experiments.faults.spec:experiment_spec",
-    "Interval": "experiments.probes.interval:Interval",
-    "Ledger": "experiments.writes.data_loss.ledger:Ledger",
-    "ConfigMapStore": "experiments.writes.data_loss.stores:ConfigMapStore",
-    "LedgerWriter": "experiments.writes.data_loss.writer:LedgerWriter",
-}
-"""Where each name of the block for type checkers is defined. A test keeps the two equal."""
+@cache
+def _exports(file: str) -> dict[str, tuple[str, str]]:
+    """Returns the module and the original name of each name that a file exports under ``if TYPE_CHECKING``.
 
-__all__ = sorted(_EXPORTS)
+    ``import X as X`` exports a name, as it does for type checkers, and ``Y = X`` exports it under another name.
+    """
+    import ast
+
+    statements = ast.parse(Path(file).read_bytes()).body
+    block = next(statement for statement in statements if isinstance(statement, ast.If))
+
+    imported = {}
+    exported = {}
+    for statement in block.body:
+        match statement:
+            case ast.ImportFrom(module=str(module), names=names):
+                for alias in names:
+                    imported[alias.name] = (module, alias.name)
+                    if alias.asname:
+                        exported[alias.asname] = imported[alias.name]
+            case ast.Assign(targets=[ast.Name(id=name)], value=ast.Name(id=original)):
+                exported[name] = imported[original]
+    return exported
 
 
-def __getattr__(name: str) -> Any:
-    if name not in _EXPORTS:
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+def _import_export(file: str, owner: str, name: str) -> Any:
+    """Imports a name that the module ``owner`` exports in its file. Raises `AttributeError` for any other name."""
+    if name not in _exports(file):
+        raise AttributeError(f"module {owner!r} has no attribute {name!r}")
 
-    module, _, attribute = _EXPORTS[name].partition(":")
+    module, attribute = _exports(file)[name]
     # As `from MODULE import NAME` does, `fromlist` imports the name if it is a submodule.
-    source = __import__(f"pytest_k8sha.{module}", fromlist=[attribute])
+    source = __import__(module, fromlist=[attribute])
     return getattr(source, attribute)
 
 
+def __getattr__(name: str) -> Any:
+    if name == "__all__":
+        return sorted(_exports(__file__))
+    return _import_export(__file__, __name__, name)
+
+
 def __dir__() -> list[str]:
-    return sorted([*__all__, "__version__"])
+    return sorted([*_exports(__file__), "__version__"])

@@ -7,14 +7,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
-from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha import _exports, _import_export
 from pytest_k8sha.core.registry import Lazy as Lazy
 from pytest_k8sha.core.registry import ReadRule as ReadRule
 from pytest_k8sha.core.registry import System as System
 
-# `X as X` exports a name to type checkers. At run time, `_EXPORTS` does.
+# `X as X` exports a name. The other names are only for annotations.
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster as Cluster
     from pytest_k8sha.checks.availability.networking.ingress_certificates import (
@@ -166,133 +166,6 @@ if TYPE_CHECKING:
     begin_fault = begin
     end_fault = end
 
-_EXPORTS = {
-    "Cluster": "api.cluster:Cluster",
-    "DeploymentTool": "clusters.kube.changes:DeploymentTool",
-    "PackageFormat": "clusters.kube.changes:PackageFormat",
-    "Kind": "clusters.kube.discovery:Kind",
-    "annotations_of": "core.kubernetes.objects:annotations_of",
-    "condition": "core.kubernetes.conditions:condition",
-    "is_being_deleted": "core.kubernetes.objects:is_being_deleted",
-    "is_ready": "core.kubernetes.conditions:is_ready",
-    "labels_of": "core.kubernetes.objects:labels_of",
-    "name_of": "core.kubernetes.objects:name_of",
-    "owner_of": "core.kubernetes.owners:owner_of",
-    "value_at": "core.kubernetes.objects:value_at",
-    "Object": "core.kubernetes.objects:Object",
-    "selects": "core.kubernetes.selectors:selects",
-    "Provider": "clusters.providers.base:Provider",
-    "TenantSpec": "clusters.spec:TenantSpec",
-    "UndoHandler": "clusters.cleanup.undo:UndoHandler",
-    "begin_fault": "clusters.cleanup.undo:begin",
-    "end_fault": "clusters.cleanup.undo:end",
-    "DriftRule": "core.add_ons:DriftRule",
-    "ExemptingAnnotation": "core.add_ons:ExemptingAnnotation",
-    "GracefulShutdown": "core.add_ons:GracefulShutdown",
-    "IgnoredMetadata": "core.add_ons:IgnoredMetadata",
-    "ManagedService": "core.add_ons:ManagedService",
-    "ObjectManager": "core.add_ons:ObjectManager",
-    "PublicBindings": "core.add_ons:PublicBindings",
-    "ReadinessRule": "core.add_ons:ReadinessRule",
-    "SidecarInjector": "core.add_ons:SidecarInjector",
-    "SingletonProgram": "core.add_ons:SingletonProgram",
-    "VirtualAddressSystem": "core.add_ons:VirtualAddressSystem",
-    "ApiError": "core.errors:ApiError",
-    "EnvironmentFailure": "core.errors:EnvironmentFailure",
-    "FileProblems": "core.errors:FileProblems",
-    "Inconclusive": "core.errors:Inconclusive",
-    "K8shaError": "core.errors:K8shaError",
-    "NotEvaluated": "core.errors:NotEvaluated",
-    "RequestError": "core.errors:RequestError",
-    "UsageError": "core.errors:UsageError",
-    "WaitTimeout": "core.errors:WaitTimeout",
-    "Finding": "core.finding:Finding",
-    "RootCause": "core.finding:RootCause",
-    "Fix": "core.fix:Fix",
-    "Impact": "core.model:Impact",
-    "ObjectRef": "core.model:ObjectRef",
-    "nonce": "core.model:nonce",
-    "redact_text": "core.safety.free_text:redact_text",
-    "eventually": "core.wait:eventually",
-    "DumpRestore": "checks.restore.databases.dump_restore:DumpRestore",
-    "Endpoint": "experiments.databases.engine:Endpoint",
-    "Engine": "experiments.databases.engine:Engine",
-    "Replication": "experiments.databases.engine:Replication",
-    "Server": "experiments.databases.engine:Server",
-    "Session": "experiments.databases.engine:Session",
-    "Status": "experiments.databases.engine:Status",
-    "Connection": "experiments.databases.operators:Connection",
-    "Database": "experiments.databases.operators:Database",
-    "DatabaseOperator": "experiments.databases.operators:DatabaseOperator",
-    "MechanismKind": "experiments.failover.plan:MechanismKind",
-    "AlertSource": "experiments.failover.scenarios.alert_watch:AlertSource",
-    "AlertWatcher": "experiments.failover.scenarios.alert_watch:AlertWatcher",
-    "FederationEngine": "experiments.federation.engines:FederationEngine",
-    "HubEngine": "experiments.federation.hub:HubEngine",
-    "WorkflowEngine": "experiments.failover.workflow_engines:WorkflowEngine",
-    "WorkflowStatus": "experiments.failover.workflow_engines:WorkflowStatus",
-    "ChaosEngine": "experiments.faults.engine:ChaosEngine",
-    "ContainerKiller": "experiments.faults.engine:ContainerKiller",
-    "ManifestEngine": "experiments.faults.engine:ManifestEngine",
-    "PartitionBackend": "experiments.faults.engine:PartitionBackend",
-    "node_fault": "experiments.faults.faults:node_fault",
-    "pod_fault": "experiments.faults.faults:pod_fault",
-    "ManifestFormat": "experiments.faults.spec:ManifestFormat",
-    "ClusterFailover": "experiments.meshes.mesh:ClusterFailover",
-    "Enrollment": "experiments.meshes.mesh:Enrollment",
-    "MeshService": "experiments.meshes.mesh:MeshService",
-    "ServiceMesh": "experiments.meshes.mesh:ServiceMesh",
-    "Measurement": "experiments.probes.measurement:Measurement",
-    "MetricSource": "experiments.probes.metric_sources:MetricSource",
-    "MetricsClient": "experiments.probes.metric_sources:MetricsClient",
-    "SqlRefused": "experiments.writes.data_loss.stores:SqlRefused",
-    "WriteOutcome": "experiments.writes.data_loss.writes:WriteOutcome",
-    "Record": "experiments.writes.data_loss.writes:Record",
-    "AddressRange": "models.network.address_ranges:AddressRange",
-    "Membership": "models.network.address_ranges:Membership",
-    "RangeSource": "models.network.address_ranges:RangeSource",
-    "Cause": "core.catalogue.declaration:Cause",
-    "check": "core.catalogue.declaration:check",
-    "Judge": "core.verdicts.judge:Judge",
-    "ManifestLinter": "lint.for_systems.chaos_linters:ManifestLinter",
-    "ConfigFormat": "lint.for_systems.config_files:ConfigFormat",
-    "Container": "lint.containers.pods:Container",
-    "Scope": "lint.containers.pods:Scope",
-    "PassiveResources": "lint.for_systems.custom_resources:PassiveResources",
-    "ALL_IMAGES": "lint.declarations:ALL_IMAGES",
-    "formats_in": "lint.declarations:formats_in",
-    "lint_rule": "lint.declarations:lint_rule",
-    "FieldPath": "lint.engine.finding:FieldPath",
-    "Rule": "lint.engine.finding:Rule",
-    "ReleaseKind": "lint.sources.skipped:ReleaseKind",
-    "LintSupport": "lint.for_systems.support:LintSupport",
-    "Image": "lint.for_systems.system_rules:Image",
-    "LintRules": "lint.for_systems.system_rules:LintRules",
-    "TextFormat": "lint.for_systems.text_files:TextFormat",
-    "Access": "models.tenants.guests.access:Access",
-    "GuestModel": "models.tenants.guests.model:GuestModel",
-    "NamespaceManager": "models.tenants.discovery.namespace_owners:NamespaceManager",
-    "NetworkAddon": "models.network.addons:NetworkAddon",
-    "PolicyEffect": "models.network.addons:PolicyEffect",
-    "AdmissionEngine": "models.admission.policy_engines:AdmissionEngine",
-    "TenancyModel": "models.tenants.tenant:TenancyModel",
-    "Tenant": "models.tenants.tenant:Tenant",
-    "WorkloadKind": "models.workloads.custom_kinds:WorkloadKind",
-    "IngressController": "checks.availability.networking.ingresses:IngressController",
-    "FlowRelay": "models.routes.network_components:FlowRelay",
-    "NetworkComponent": "models.routes.network_components:NetworkComponent",
-    "NodeAutoscaler": "models.nodes.node_autoscalers:NodeAutoscaler",
-    "WorkloadOperator": "models.workloads.operators:WorkloadOperator",
-    "Problem": "models.workloads.resource_checks:Problem",
-    "resource_check": "models.workloads.resource_checks:resource_check",
-    "RouteAPI": "models.routes.route_apis:RouteAPI",
-    "StorageHealthRule": "checks.availability.stateful.storage:StorageHealthRule",
-    "OperatedModel": "models.tenants.tenancy_models.operated:OperatedModel",
-    "NamespaceModel": "models.tenants.tenancy_models.namespace:NamespaceModel",
-    "RestorableDatabase": "checks.restore.databases.restorable:RestorableDatabase",
-}
-"""Where each name of the block for type checkers is defined. A test keeps the two equal."""
-
 
 @dataclass(kw_only=True, eq=False)
 class AddOn:
@@ -427,14 +300,10 @@ if not TYPE_CHECKING:  # hidden from type checkers, so that they report a misspe
         System,
     )
 
-    __all__ = sorted([*_EXPORTS, *(defined.__name__ for defined in _DEFINED)])
-
     def __getattr__(name: str) -> object:
-        if name not in _EXPORTS:
-            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-
-        module, _, attribute = _EXPORTS[name].partition(":")
-        return getattr(import_module(f"pytest_k8sha.{module}"), attribute)
+        if name == "__all__":
+            return __dir__()
+        return _import_export(__file__, __name__, name)
 
     def __dir__() -> list[str]:
-        return __all__
+        return sorted([*_exports(__file__), *(defined.__name__ for defined in _DEFINED)])

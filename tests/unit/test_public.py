@@ -74,7 +74,6 @@ PUBLIC = [
 def test_public_names_are_locked() -> None:
     """A name is added to or taken from the public surface on purpose only: by changing this list as well."""
     assert pytest_k8sha.__all__ == PUBLIC
-    assert sorted(pytest_k8sha._EXPORTS) == PUBLIC
 
 
 def test_every_public_name_resolves() -> None:
@@ -108,27 +107,10 @@ def test_the_type_of_a_result_can_be_imported(method: str) -> None:
     assert not _types_that_are_not_exported(annotation)
 
 
-def _exported_to_type_checkers(module):
-    """Returns ``MODULE:NAME`` for each name that the module's ``if TYPE_CHECKING`` block exports."""
-    statements = ast.parse(inspect.getsource(module)).body
-    block = next(statement for statement in statements if isinstance(statement, ast.If))
-
-    imported = {}
-    exported = {}
-    for statement in block.body:
-        if isinstance(statement, ast.Assign):  # another name: begin_fault = begin
-            exported[statement.targets[0].id] = imported[statement.value.id]
-            continue
-
-        source = statement.module.removeprefix("pytest_k8sha.")
-        for alias in statement.names:
-            imported[alias.name] = f"{source}:{alias.name}"
-            if alias.asname:
-                exported[alias.asname] = imported[alias.name]
-    return exported
+def test_a_name_that_only_annotations_use_is_not_exported() -> None:
+    assert "DumpBucket" in inspect.getsource(extension)
+    assert not hasattr(extension, "DumpBucket")
 
 
-@pytest.mark.parametrize("module", [pytest_k8sha, extension])
-def test_programs_get_the_names_that_type_checkers_see(module) -> None:
-    """If you add or move an export, change both the block for type checkers and the table `_EXPORTS`."""
-    assert _exported_to_type_checkers(module) == module._EXPORTS
+def test_a_name_can_be_exported_under_another_one() -> None:
+    assert extension.begin_fault.__name__ == "begin"
