@@ -49,6 +49,7 @@ from pytest_k8sha.results.problems.problem_headline import problem_headline
 from pytest_k8sha.results.recovery import text as recovery_text
 from pytest_k8sha.results.recovery.standby import standby_answers
 from pytest_k8sha.results.recovery.table import recovery_table
+from pytest_k8sha.results.rehearsals import answer, heat_map
 from pytest_k8sha.results.sections import user_tests
 from pytest_k8sha.results.sections.availability import section
 from pytest_k8sha.results.sections.fleet import fleet
@@ -59,7 +60,6 @@ from pytest_k8sha.results.sections.todo_view import TEXT_LIMIT, todo_view
 from pytest_k8sha.results.sections.todo_view import cut as cut
 from pytest_k8sha.results.sections.usage import usages
 from pytest_k8sha.results.summary import by_reason
-from pytest_k8sha.whatif.views import answer, heat_map
 
 if TYPE_CHECKING:
     from jinja2 import Environment

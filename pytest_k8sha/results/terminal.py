@@ -38,9 +38,9 @@ from pytest_k8sha.results.recovery import standby_text
 from pytest_k8sha.results.recovery import text as recovery_text
 from pytest_k8sha.results.recovery.standby import standby_answers
 from pytest_k8sha.results.recovery.table import recovery_table
+from pytest_k8sha.results.rehearsals import answer, answer_text
 from pytest_k8sha.results.screen import ScreenSection, cut, fit, rows
 from pytest_k8sha.results.totals import Totals
-from pytest_k8sha.whatif.views import answer, answer_text
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.answers.model import RunAnswers

@@ -9,7 +9,7 @@ from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.results.answers.model import Basis, RunAnswer, ShortAnswer, not_known
 from pytest_k8sha.results.answers.observations import RunObservations, undecided
 from pytest_k8sha.results.problems import Consequence
-from pytest_k8sha.whatif.views import rows
+from pytest_k8sha.results.rehearsals import rows
 
 _ZONES = "AVL-WIF-001"
 _NODES = "AVL-WIF-002"

@@ -27,7 +27,7 @@ from pytest_k8sha.results.model import Finding, Result, Selection
 from pytest_k8sha.results.ownership import exposure
 from pytest_k8sha.results.ownership.owners import Owners, namespace_of, namespace_of_ref
 from pytest_k8sha.results.recovery.team_rows import TeamRows
-from pytest_k8sha.whatif.views import rows as whatif
+from pytest_k8sha.results.rehearsals import rows as whatif
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import RootCause

@@ -19,7 +19,7 @@ from pytest_k8sha.results import searches
 from pytest_k8sha.results.model import WORST_FIRST
 from pytest_k8sha.results.recovery.rows import TABLES as RECOVERY_TABLES
 from pytest_k8sha.results.recovery.standby import TABLES as STANDBY_TABLES
-from pytest_k8sha.whatif.views.rows import tables_for_output
+from pytest_k8sha.results.rehearsals.rows import tables_for_output
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.model import Result

@@ -14,7 +14,7 @@ from tests.integration.helpers.browser import (
     on_first_screen,
     sideways_overflow,
 )
-from tests.unit.whatif.whatif_samples import company, large
+from tests.unit.results.whatif_samples import company, large
 
 if TYPE_CHECKING:
     from pathlib import Path

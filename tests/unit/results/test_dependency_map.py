@@ -20,10 +20,10 @@ from pytest_k8sha.results.html import render
 from pytest_k8sha.results.merge import merge
 from pytest_k8sha.results.ownership.teams import select
 from pytest_k8sha.results.problems import problems, todo_list
+from pytest_k8sha.results.rehearsals.answer import answers
 from pytest_k8sha.results.terminal import Overview
-from pytest_k8sha.whatif.views.answer import answers
 from tests.unit.results.test_model import record_of
-from tests.unit.whatif.whatif_samples import checked, loss, stuck
+from tests.unit.results.whatif_samples import checked, loss, stuck
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.safety.hash_chain import RecordFile

@@ -11,14 +11,14 @@ from pytest_k8sha.core.tables import aligned_table
 from pytest_k8sha.core.text import one_line, printable
 from pytest_k8sha.results.dependencies.text import POSSIBLE
 from pytest_k8sha.results.labels import listed, plural
+from pytest_k8sha.results.rehearsals.answer import Sentence, answers, loses_cluster
+from pytest_k8sha.results.rehearsals.heat_map import VERDICT_STATES, Column, Grid, HeatMap
 from pytest_k8sha.results.screen import COLUMNS, ScreenSection, wrap
 from pytest_k8sha.whatif.selection import STANDBY_REHEARSAL
-from pytest_k8sha.whatif.views.answer import Sentence, answers, loses_cluster
-from pytest_k8sha.whatif.views.heat_map import VERDICT_STATES, Column, Grid, HeatMap
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.model import ReportModel
-    from pytest_k8sha.whatif.views.rows import DependencyRow
+    from pytest_k8sha.results.rehearsals.rows import DependencyRow
 
 # The number of entries in each version of a part. The parts grow in turn while there is room.
 _SENTENCES = (1, 3, 4, 5, 6, 8, 10, 12, 16, 20, 50, 100, 200)

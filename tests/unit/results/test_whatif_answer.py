@@ -14,16 +14,16 @@ from pytest_k8sha.results import as_json
 from pytest_k8sha.results.exceptions import Rule, apply
 from pytest_k8sha.results.html import render
 from pytest_k8sha.results.ownership.teams import select
+from pytest_k8sha.results.rehearsals.answer import answers
+from pytest_k8sha.results.rehearsals.heat_map import Grid, State
 from pytest_k8sha.results.terminal import Overview
 from pytest_k8sha.whatif.change import effects
 from pytest_k8sha.whatif.change.manifests import Key
 from pytest_k8sha.whatif.outcomes import Blocker, Cause, Scenario, ScenarioOutcome, WorkloadEffect
-from pytest_k8sha.whatif.views.answer import answers
-from pytest_k8sha.whatif.views.heat_map import Grid, State
 from tests import rewording
 from tests.unit.results.test_findings import model_of
 from tests.unit.results.test_model import result
-from tests.unit.whatif.whatif_samples import (
+from tests.unit.results.whatif_samples import (
     BUDGET,
     CHECKOUT,
     GAP,

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.results.labels import plural
-from pytest_k8sha.whatif.views import rows
+from pytest_k8sha.results.rehearsals import rows
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.model import Result
