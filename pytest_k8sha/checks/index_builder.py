@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import sys
 from collections.abc import Callable
 from inspect import signature, unwrap
@@ -80,5 +81,5 @@ def _entry(test: Any, name: str) -> dict[str, Any]:
 
 
 if __name__ == "__main__":
-    registry.use_only_built_in_systems()
+    os.environ[registry.ONLY_BUILT_IN] = "1"
     json.dump(index_of(bundled("suites"), "pytest_k8sha"), sys.stdout)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cache
@@ -17,6 +18,9 @@ if TYPE_CHECKING:
 
 ENTRY_POINT = "k8sha.systems"
 BUILT_IN = "pytest_k8sha.systems."
+ONLY_BUILT_IN = "_PYTEST_K8SHA_ONLY_BUILT_IN"
+"""The variable with which the builder of the index ignores what is installed. Its result must not depend on other
+packages, and it also runs before pytest-k8sha is installed."""
 
 
 TypeName = Literal[
@@ -147,21 +151,11 @@ class System:
         return Path(import_module(self.package).__path__[0], "fixtures")
 
 
-_only_built_in = False
-
-
-def use_only_built_in_systems() -> None:
-    """Makes this process ignore what is installed, before it asks for a system. For the builder of the index, whose
-    result must not depend on other packages, and which also runs before pytest-k8sha is installed."""
-    global _only_built_in
-    _only_built_in = True
-
-
 @cache
 def _entry_points() -> Sequence[EntryPoint]:
     from importlib.metadata import EntryPoint, entry_points
 
-    if _only_built_in:
+    if ONLY_BUILT_IN in os.environ:
         return (EntryPoint("built-in", "pytest_k8sha.systems:SYSTEMS", ENTRY_POINT),)
     return tuple(entry_points(group=ENTRY_POINT))
 

@@ -37,7 +37,7 @@ test_history = include(history.check_history)
 PROGRAM = """
 import json
 from pathlib import Path
-from pytest_k8sha.models import index_file
+from pytest_k8sha.core.catalogue import index_file
 from pytest_k8sha.checks.index_builder import index_of
 
 # What a checkout does after an edit, for a folder of suites that has only the new check.

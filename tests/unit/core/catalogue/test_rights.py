@@ -42,8 +42,8 @@ READ = re.compile(
 """A request that reads a kind, such as ``cluster.resource("v1", "Node").list(``."""
 
 SHARED_PACKAGES = re.compile(
-    r"pytest_k8sha\.(plugin|faults\.chaos|clusters(?!\.kube|\.verbs)|disaster_recovery\.(backup|failover)"
-    r"|rules\.(catalogue|judge|denial|mutants|permissions|system_checks))\b"
+    r"pytest_k8sha\.(plugin|api|clusters(?!\.kube|\.verbs)|experiments\.(faults|backups|failover)|models\.backups"
+    r"|checks\.restore\.(coverage|rebuild|databases)\.(?!checks|dumps|stored_dumps)\w+|core\.(catalogue|verdicts))\b"
 )
 """Packages that many modules import, and whose readings belong to other impacts or to each suite alike."""
 
