@@ -14,7 +14,7 @@ from pytest_k8sha.checks.restore.databases.dump_restore import INCOMPLETE, UNSUP
 from pytest_k8sha.checks.restore.databases.dump_stores import Dump, DumpBucket, StoredFile
 from pytest_k8sha.checks.restore.databases.scratch_manifest import FILES, SERVER
 from pytest_k8sha.clusters import helper_pods
-from pytest_k8sha.clusters.kube.streaming.execute import ExecResult, execute, upload
+from pytest_k8sha.clusters.kube.streaming.execute import ExecResult, execute
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
@@ -138,13 +138,13 @@ class ScratchPod:
             chunks = bucket.read(file)
             client = server.cluster.client
             timeout = self._time_left()
-            done = upload(
+            done = execute(
                 client,
                 server.pod,
                 server.namespace,
                 command,
-                chunks,
                 container=FILES,
+                stdin=chunks,
                 timeout=timeout,
             )
             if done.code or done.stdout.strip() != str(file.size):

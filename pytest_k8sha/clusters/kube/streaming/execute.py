@@ -68,22 +68,27 @@ def execute(
     command: Sequence[str],
     *,
     container: str = "",
-    stdin: bytes = b"",
+    stdin: bytes | Iterable[bytes] = b"",
     timeout: float = 30.0,
 ) -> ExecResult:
     """Runs ``command`` (no shell) and returns its outputs and exit code. ``timeout`` is for the whole, in seconds.
+
+    ``stdin`` may be a stream of chunks. The command must then print little, and must know how many bytes to read: older
+    servers cannot signal the end of the input.
 
     Raises `ApiError` when the server refuses, `TransportError` (timeout) when the command does not end in time, and
     `TransportError` (truncated) when the connection ended without the status that carries the exit code.
     """
     warm()  # outside the timeout
     deadline = clock.Deadline(timeout)
+    has_input = bool(stdin)
     socket, path = connect(
-        client, pod, namespace, command, container=container, stdin=bool(stdin), timeout=timeout
+        client, pod, namespace, command, container=container, stdin=has_input, timeout=timeout
     )
     with closing(socket):
-        if stdin:
-            _send(socket, [stdin], deadline, path)
+        if has_input:
+            chunks = [stdin] if isinstance(stdin, bytes | bytearray) else stdin
+            _send(socket, chunks, deadline, path)
         out, err, status = _listen(socket, deadline, command[0], path)
 
     result = ExecResult(
@@ -93,31 +98,6 @@ def execute(
     if results is not None:
         results[tuple(command)] = result
     return result
-
-
-def upload(
-    client: Client,
-    pod: str,
-    namespace: str,
-    command: Sequence[str],
-    chunks: Iterable[bytes],
-    *,
-    container: str = "",
-    timeout: float,
-) -> ExecResult:
-    """Like `execute`, but streams ``chunks`` to the standard input. The command must print little, and must know how
-    many bytes to read: older servers cannot signal the end of the input."""
-    deadline = clock.Deadline(timeout)
-    socket, path = connect(
-        client, pod, namespace, command, container=container, stdin=True, timeout=timeout
-    )
-    with closing(socket):
-        _send(socket, chunks, deadline, path)
-        out, err, status = _listen(socket, deadline, command[0], path)
-
-    return ExecResult(
-        exit_code(status, path), out.decode("utf-8", "replace"), err.decode("utf-8", "replace"), out
-    )
 
 
 def connect(
