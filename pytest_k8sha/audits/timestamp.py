@@ -17,7 +17,6 @@ from rfc3161_client import (
     decode_timestamp_response,
 )
 
-from pytest_k8sha.clusters.kube.transport.proxies import proxy_of
 from pytest_k8sha.core import limits
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.core.network import http_request
@@ -39,7 +38,7 @@ def request(url: str, content: bytes) -> bytes:
     headers = {"Content-Type": "application/timestamp-query"}
     try:
         reply = http_request.ask(
-            "POST", url, query.as_bytes(), timeout=TIMEOUT, headers=headers, proxy=proxy_of(url)
+            "POST", url, query.as_bytes(), timeout=TIMEOUT, headers=headers, use_proxy=True
         )
         if reply.status != 200:
             raise ValueError(f"HTTP {reply.status}")
@@ -53,7 +52,7 @@ def request(url: str, content: bytes) -> bytes:
         token = response.tst_info
         if token.nonce != query.nonce or token.message_imprint.message != sha256(content).digest():
             raise ValueError("its response is for another request")
-    except (*http_request.FAILURES, ValueError) as error:
+    except (OSError, ValueError) as error:
         raise EnvironmentFailure(
             f"the authority {urlsplit(url).hostname} returned no time stamp ({error}); no pack was written",
             remedy="check the URL of --tsa, or pack without it",

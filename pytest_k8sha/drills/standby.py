@@ -104,7 +104,7 @@ def _by_request(member: FailoverMember) -> Observation:
         status = http_request.ask(
             "GET", url.replace("{nonce}", "standby"), timeout=_REQUEST_TIMEOUT
         ).status
-    except http_request.FAILURES:
+    except OSError:
         return Observation(CLASSES, "its URL in the failover plan does not respond")
 
     if status != 200:

@@ -12,7 +12,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import unquote, urlsplit
 
-from pytest_k8sha.clusters.kube.transport.proxies import proxy_of
 from pytest_k8sha.core import clock, files
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.model import Verdict
@@ -166,9 +165,9 @@ def push(url: str, text: str) -> None:
     target = url if "/metrics/job" in parts.path else f"{url.rstrip('/')}/metrics/job/k8sha"
     try:
         reply = http_request.ask(
-            "PUT", target, text.encode(), timeout=30, headers=headers, proxy=proxy_of(target)
+            "PUT", target, text.encode(), timeout=30, headers=headers, use_proxy=True
         )
-    except http_request.FAILURES as error:
+    except OSError as error:
         raise EnvironmentFailure(
             f"the Pushgateway {parts.hostname} did not answer: {error}"
         ) from error

@@ -33,8 +33,7 @@ RESTRICTED_IMPORTS = {
         "clusters/kube/client.py",
         "clusters/kube/transport/connection.py",
         "clusters/kube/transport/tls.py",
-        "clusters/providers/local/download.py",
-        "core/network/http_proxy.py",  # for servers other than Kubernetes
+        "core/network/http_request.py",  # for servers other than Kubernetes
     },
     "requests": set(),
 }
@@ -157,6 +156,14 @@ def test_the_agent_imports_only_itself_hpack_and_the_standard_library():
     }
 
     assert third_party == {"hpack"}
+
+
+def test_the_http_clients_of_the_standard_library_reach_only_parts_of_a_cluster():
+    """Requests to other servers use `core.network.http_request`."""
+    assert modules_matching(r"(?m)^\s*(import|from) (urllib\.request|http\.client)") == {
+        "clusters/kube/etcd.py",
+        "clusters/verbs/http_exchange.py",
+    }
 
 
 def test_one_module_creates_the_connection_pools():

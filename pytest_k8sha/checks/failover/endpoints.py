@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.checks.failover.service_dns import NETWORK_CONTROLS, ResolvedName
 from pytest_k8sha.clusters.kube import kubeconfig
-from pytest_k8sha.clusters.kube.transport.proxies import proxy_of
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.model import ObjectRef, nonce
+from pytest_k8sha.core.network.proxies import proxy_of
 from pytest_k8sha.experiments.probes.one_shot import Replies, ask
 from pytest_k8sha.experiments.probes.sample import RequestOutcome
 from pytest_k8sha.experiments.probes.target import Target

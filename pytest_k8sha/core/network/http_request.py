@@ -1,24 +1,35 @@
-"""One HTTP request to a service, sent once on a connection of its own: no retry and no redirect hide an outage."""
+"""Sends the HTTP requests to servers other than Kubernetes.
+
+A request is sent once, on a connection of its own, so that no retry hides an outage. Whatever prevents a response is an
+`OSError`, such as ``ConnectionRefusedError`` if nothing listens. No error or log quotes a URL, which may be secret.
+"""
 
 from __future__ import annotations
 
-import http.client
-import io
-import socket
-from collections.abc import Mapping
+import logging
+import ssl
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from contextvars import ContextVar, copy_context
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
-from urllib.parse import urlsplit
+from functools import partial
+from importlib.util import find_spec
+from typing import TYPE_CHECKING
+from urllib.parse import unquote, urljoin, urlsplit
 
-from pytest_k8sha.core import clock
+from pytest_k8sha.core import clock, wait
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.network import api_only, trust_store
+from pytest_k8sha.core.network.proxies import proxy_of
 
 if TYPE_CHECKING:
-    from _typeshed import ReadableBuffer, WriteableBuffer
+    import urllib3
 
-FAILURES = (OSError, http.client.HTTPException)
-"""The exceptions that `ask` raises if there is no usable response."""
+_CHUNK = 2**16
+_MAX_REDIRECTS = 10
+_LOGGERS_OF_URLS = ("urllib3.connection", "urllib3.connectionpool")
+
+_is_sending: ContextVar[bool] = ContextVar("is_sending", default=False)
 
 
 @dataclass(frozen=True)
@@ -54,97 +65,172 @@ def ask(
     *,
     timeout: float,
     headers: Mapping[str, str] | None = None,
-    proxy: str = "",
+    use_proxy: bool = False,
+    follow_redirects: bool = False,
+    tls: ssl.SSLContext | None = None,
+    max_bytes: int | None = None,
 ) -> Reply:
-    """Sends one request. ``timeout`` is in seconds and covers everything from the end of DNS resolution to the last
-    byte of the response. ``proxy`` is the URL of a proxy; the environment is not read, since probes must connect
-    directly.
+    """Returns the response of `stream`, with at most ``max_bytes`` of its body. Raises `OSError`.
 
-    Raises one of `FAILURES`, such as ``ConnectionRefusedError`` if nothing listens.
+    ``timeout`` is in seconds, and covers everything from the DNS lookup to the last byte of the response.
     """
+    import urllib3  # noqa: F401 - slow to import, so before the timeout starts
+
     deadline = clock.Deadline(timeout)
-    if proxy:
-        from pytest_k8sha.core.network import http_proxy  # only a proxy needs urllib3
+    too_late = TimeoutError(f"timed out after {timeout:g} s")
 
-        api_only.admit_url(url)
-        return Reply(*http_proxy.send(proxy, method, url, body, headers or {}, deadline))
+    def exchange() -> Reply:
+        with stream(
+            method,
+            url,
+            body,
+            timeout=timeout,
+            headers=headers,
+            use_proxy=use_proxy,
+            follow_redirects=follow_redirects,
+            tls=tls,
+        ) as response:
+            content = bytearray()
+            while part := response.read1(_CHUNK):
+                content += part
+                if deadline.passed:
+                    raise too_late
+                if max_bytes is not None and len(content) >= max_bytes:
+                    break
 
-    parts = urlsplit(url)
-    secure = parts.scheme == "https"
-    host = parts.hostname or ""
-    default_port = 443 if secure else 80
-    connection = http.client.HTTPConnection(host, parts.port or default_port)
-    connection.default_port = default_port
-    sock = _connected(host, connection.port, deadline)
+        response_headers = {name.lower(): value for name, value in response.headers.items()}
+        return Reply(response.status, response_headers, bytes(content[:max_bytes]))
+
+    # The timeout of urllib3 applies to each read, and not to their sum or to the DNS lookup. So a thread sends the
+    # request, with the caller's context, which has the exemptions from --api-only.
+    outcomes = wait.at_once({"http": partial(copy_context().run, exchange)}, timeout)
+    outcome = outcomes.get("http", too_late)
+    if isinstance(outcome, Exception):
+        raise outcome
+    return outcome
+
+
+@contextmanager
+def stream(
+    method: str,
+    url: str,
+    body: bytes | None = None,
+    *,
+    timeout: float,
+    headers: Mapping[str, str] | None = None,
+    use_proxy: bool = False,
+    follow_redirects: bool = False,
+    tls: ssl.SSLContext | None = None,
+) -> Iterator[urllib3.BaseHTTPResponse]:
+    """Sends a request, and yields the response before its body is read. Raises `OSError`, also while it is read.
+
+    ``timeout`` is the seconds for the connection, and for each read. ``use_proxy`` applies the proxy of the
+    environment; a measurement must connect directly. ``follow_redirects`` repeats the request at any server that a
+    redirect names, so it must have no credentials. ``tls`` replaces the default trust store.
+    """
+    # urllib3 could follow redirects, but would keep the proxy of the first server.
+    for _ in range(_MAX_REDIRECTS + 1):
+        proxy = proxy_of(url) if use_proxy else ""
+        if proxy:
+            api_only.admit_url(url)
+
+        with _os_errors(proxy), _unlogged(), _pools(url, proxy, tls) as pools:
+            response = pools.urlopen(
+                method,
+                url,
+                body=body,
+                headers=dict(headers or {}),
+                timeout=max(timeout, 0.001),  # urllib3 rejects 0
+                retries=False,
+                redirect=False,
+                preload_content=False,
+                decode_content=False,
+            )
+            with response:
+                location = response.get_redirect_location()
+                if not (follow_redirects and location):
+                    yield response
+                    return
+
+        url = urljoin(url, location)
+
+    raise ConnectionError(f"the server redirected more than {_MAX_REDIRECTS} times")
+
+
+def _pools(url: str, proxy: str, tls: ssl.SSLContext | None) -> urllib3.PoolManager:
+    import urllib3
+
+    # Loading the trust store takes longer than a plain request.
+    if tls is None and (proxy or urlsplit(url).scheme == "https"):
+        tls = trust_store.client_context()
+    if not proxy:
+        return urllib3.PoolManager(ssl_context=tls)
+
     try:
-        if secure:
-            context = trust_store.client_context()
-            context.set_alpn_protocols(["http/1.1"])
-            sock.settimeout(_left(deadline))
-            sock = context.wrap_socket(sock, server_hostname=host)
+        address = urllib3.util.parse_url(proxy)
+        if (address.scheme or "").startswith("socks"):
+            if not find_spec("socks"):
+                raise ConnectionError("a SOCKS proxy needs the Python package PySocks")
 
-        deadline_socket: Any = _DeadlineSocket(sock, deadline)
-        connection.sock = deadline_socket
-        path = (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
-        connection.request(method, path, body, dict(headers or {}))
-        response = connection.getresponse()
-        return Reply(
-            response.status,
-            {name.lower(): text for name, text in response.getheaders()},
-            response.read(),
-        )
+            from urllib3.contrib.socks import SOCKSProxyManager
+
+            return SOCKSProxyManager(proxy, ssl_context=tls)
+
+        login = urllib3.make_headers(proxy_basic_auth=unquote(address.auth or ""))
+        without_login = address._replace(auth=None).url
+        return urllib3.ProxyManager(without_login, proxy_headers=login, ssl_context=tls)
+    except ValueError:
+        # The library's message quotes the URL, which may have a password.
+        raise ConnectionError("HTTPS_PROXY or HTTP_PROXY is not a valid URL of a proxy") from None
+
+
+@contextmanager
+def _os_errors(proxy: str) -> Iterator[None]:
+    """Replaces an error of urllib3 by the `OSError` that caused it, with a remedy where there is one."""
+    from urllib3 import exceptions
+
+    try:
+        yield
+    except exceptions.LocationValueError:
+        raise ConnectionError("the URL is not a valid HTTP URL") from None
+    except exceptions.HTTPError as error:
+        cause = _os_error_behind(error)
+        if isinstance(cause, ssl.SSLCertVerificationError):
+            raise type(cause)(cause.errno, f"{cause}; {trust_store.REMEDY}") from None
+        if not proxy:
+            raise cause from None
+
+        is_temporary = isinstance(cause, TimeoutError | ConnectionResetError)
+        error_type = type(cause) if is_temporary else ConnectionError
+        raise error_type(
+            f"the request through the proxy failed ({cause}); to connect directly, add the host to NO_PROXY"
+        ) from None
+
+
+def _os_error_behind(error: Exception) -> OSError:
+    """Returns the error that urllib3 has wrapped. An invalid or incomplete response has none."""
+    cause: BaseException = error
+    while not isinstance(cause, OSError):
+        wrapped = (argument for argument in cause.args if isinstance(argument, BaseException))
+        inner = cause.__cause__ or next(wrapped, None)
+        if inner is None:
+            return ConnectionError(f"{type(cause).__name__}: {cause}")
+        cause = inner
+    return cause
+
+
+@contextmanager
+def _unlogged() -> Iterator[None]:
+    """Drops what urllib3 logs in this thread: the path of a webhook is its password, and pytest reports the log."""
+    for name in _LOGGERS_OF_URLS:
+        logging.getLogger(name).addFilter(_is_from_other_code)
+
+    token = _is_sending.set(True)
+    try:
+        yield
     finally:
-        sock.close()
+        _is_sending.reset(token)
 
 
-def _left(deadline: clock.Deadline) -> float:
-    """Returns the seconds left. Raises ``TimeoutError`` if the deadline has passed."""
-    if deadline.passed:
-        raise TimeoutError(f"timed out after {deadline.seconds:g} s")
-    return max(deadline.left, 0.001)  # 0 would mean not to wait at all
-
-
-def _connected(host: str, port: int, deadline: clock.Deadline) -> socket.socket:
-    """Connects to the first address that accepts. All attempts share one deadline."""
-    problem = OSError(f"{host} has no address")
-    for family, kind, protocol, _, address in socket.getaddrinfo(
-        host, port, type=socket.SOCK_STREAM
-    ):
-        sock = socket.socket(family, kind, protocol)
-        try:
-            sock.settimeout(_left(deadline))
-            sock.connect(address)
-            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        except OSError as error:
-            sock.close()
-            problem = error
-        else:
-            return sock
-
-    raise problem
-
-
-class _DeadlineSocket(io.RawIOBase):
-    """A socket wrapper for `http.client` that applies one deadline to all reads and writes. The caller closes the
-    socket."""
-
-    def __init__(self, link: socket.socket, deadline: clock.Deadline) -> None:
-        self._link = link
-        self._clock = deadline
-
-    def sendall(self, data: ReadableBuffer) -> None:
-        self._link.settimeout(_left(self._clock))
-        self._link.sendall(data)
-
-    def readinto(self, buffer: WriteableBuffer) -> int:
-        self._link.settimeout(_left(self._clock))
-        return self._link.recv_into(buffer)
-
-    def readable(self) -> bool:
-        return True
-
-    def makefile(self, _: str) -> io.BufferedReader:
-        return io.BufferedReader(self)
-
-    def close(self) -> None:
-        """Does nothing, because `http.client` calls this before the response is read."""
+def _is_from_other_code(_: logging.LogRecord) -> bool:
+    return not _is_sending.get()

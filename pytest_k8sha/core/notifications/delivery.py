@@ -7,7 +7,6 @@ import hmac
 import html
 import json
 import smtplib
-import urllib.request
 from collections.abc import Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
@@ -20,7 +19,7 @@ from urllib.parse import unquote, urlencode
 from pytest_k8sha import __version__
 from pytest_k8sha.core import clock, wait
 from pytest_k8sha.core.errors import EnvironmentFailure
-from pytest_k8sha.core.network import trust_store
+from pytest_k8sha.core.network import http_request, trust_store
 from pytest_k8sha.core.notifications.responses import is_accepted
 from pytest_k8sha.core.safety.redact import Redactor
 
@@ -28,6 +27,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.notifications.receivers import Receiver
 
 TIMEOUT = 10.0
+_MAX_RESPONSE = 2**16
 
 MAX_BYTES = {"slack": 4000, "dingtalk": 4000, "wecom": 2048}
 """The maximum size of a chat message. WeCom enforces it; the others are truncated to stay one readable message."""
@@ -155,21 +155,19 @@ def _post(receiver: Receiver, notification: Notification, timeout: float) -> Non
 
     address = url._replace(netloc=url.netloc.rpartition("@")[2], fragment="").geturl()
     body = json.dumps(_payload(receiver.kind, notification)).encode()
-    opener = urllib.request.OpenerDirector()
-    for handler in (
-        urllib.request.ProxyHandler(),
-        urllib.request.HTTPHandler(),
-        urllib.request.HTTPSHandler(context=trust_store.client_context()),
-    ):
-        opener.add_handler(handler)
-
-    request = urllib.request.Request(address, body, headers)  # noqa: S310 - a receiver has http or https
-    with opener.open(request, timeout=timeout) as response:
-        answer = response.read(65536).decode(errors="replace")
-        if not is_accepted(receiver.kind, response.status, answer):
-            raise EnvironmentFailure(
-                f"the response was {response.status}, and does not confirm the message: {answer}"
-            )
+    reply = http_request.ask(
+        "POST",
+        address,
+        body,
+        timeout=timeout,
+        headers=headers,
+        use_proxy=True,
+        max_bytes=_MAX_RESPONSE,
+    )
+    if not is_accepted(receiver.kind, reply.status, reply.text):
+        raise EnvironmentFailure(
+            f"the response was {reply.status}, and does not confirm the message: {reply.text}"
+        )
 
 
 def _mail(receiver: Receiver, notification: Notification, timeout: float) -> None:

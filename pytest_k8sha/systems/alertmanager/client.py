@@ -18,7 +18,6 @@ from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import quote
 
-from pytest_k8sha.clusters.kube.transport.proxies import proxy_of
 from pytest_k8sha.core.network import http_request
 from pytest_k8sha.extension import Inconclusive, redact_text
 
@@ -173,10 +172,8 @@ class Monitor:
         url = base.rstrip("/") + path
         headers = {"Authorization": f"Bearer {self.token}"} if self.token else {}
         try:
-            reply = http_request.ask(
-                "GET", url, timeout=TIMEOUT, headers=headers, proxy=proxy_of(url)
-            )
-        except http_request.FAILURES as error:
+            reply = http_request.ask("GET", url, timeout=TIMEOUT, headers=headers, use_proxy=True)
+        except OSError as error:
             raise Inconclusive(f"{base} does not answer: {type(error).__name__} {error}") from error
 
         if reply.status != 200:

@@ -143,7 +143,7 @@ class Gatekeeper:
             reply = http_request.ask(
                 "GET", url.replace("{nonce}", nonce), timeout=self.rules.timeout
             )
-        except http_request.FAILURES as error:
+        except OSError as error:
             return f"its health check got no answer ({type(error).__name__} {error})"
 
         if reply.status != 200:
@@ -204,7 +204,7 @@ class Gatekeeper:
         if url is None:
             return False
 
-        with suppress(*http_request.FAILURES):
+        with suppress(OSError):
             reply = http_request.ask(
                 "POST", f"{url}?held={held}", timeout=timeout, headers=self._auth_headers
             )

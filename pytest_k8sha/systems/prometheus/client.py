@@ -13,7 +13,6 @@ from urllib.parse import quote, urlencode, urlsplit
 
 import promql_parser as ast
 
-from pytest_k8sha.clusters.kube.transport.proxies import proxy_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.network import http_request
 from pytest_k8sha.core.network.http_auth import HttpAuth
@@ -176,9 +175,9 @@ class Client:
         headers = self._headers(target)
         try:
             reply = http_request.ask(
-                "GET", target, timeout=TIMEOUT, headers=headers, proxy=proxy_of(url)
+                "GET", target, timeout=TIMEOUT, headers=headers, use_proxy=True
             )
-        except http_request.FAILURES as error:
+        except OSError as error:
             raise Inconclusive(
                 f"{self.url} does not answer: {type(error).__name__} {error}"
             ) from error

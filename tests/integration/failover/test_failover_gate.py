@@ -52,7 +52,7 @@ class Member:
         term, word = 0, ""
         while not stopped.wait(0.1):
             said = {"member": self.name, "term": term, "level": ["east", "west"], "word": word}
-            with suppress(*http_request.FAILURES):
+            with suppress(OSError):
                 reply = http_request.ask(
                     "POST", f"{self.arbiter}/lease", json.dumps(said).encode(), timeout=5
                 )
@@ -268,5 +268,5 @@ def test_a_reload_of_an_external_proxy_is_mended(gate: Gate) -> None:
 def _served(gate: Gate) -> Counter[str] | None:
     try:
         return gate.served("PUT")
-    except http_request.FAILURES:
+    except OSError:
         return None

@@ -44,7 +44,7 @@ def program(script: str, name: str) -> Path:
 def responds(url: str) -> bool:
     try:
         return http_request.ask("GET", url, timeout=5).status == 200
-    except http_request.FAILURES:
+    except OSError:
         return False
 
 

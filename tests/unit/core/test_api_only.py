@@ -99,13 +99,14 @@ def test_the_proxy_leads_only_to_the_api_server(scheme, api, other, tmp_path):
     assert proxy.paths == [f"{api.url}/version"]
 
 
-def test_a_socks_proxy_leads_to_no_other_server(other):
+def test_a_socks_proxy_leads_to_no_other_server(other, monkeypatch):
     with api_only.enforced(), served(JsonServer()) as proxy:
         address = proxy.url.replace("http", "socks5h")
         api_only.allow(address)
+        monkeypatch.setattr(http_request, "proxy_of", lambda _: address)
 
         with pytest.raises(ConnectionDisabled):
-            http_request.ask("GET", other.url, timeout=2, proxy=address)
+            http_request.ask("GET", other.url, timeout=2, use_proxy=True)
 
     assert proxy.connections == 0
 

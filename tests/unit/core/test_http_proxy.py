@@ -1,4 +1,6 @@
-"""A request goes through the proxy that its caller names, and no error shows the proxy's password."""
+"""A request goes through the proxy of the environment, and no error shows the proxy's password."""
+
+from unittest.mock import patch
 
 import pytest
 
@@ -20,7 +22,9 @@ def servers(folder):
 
 def ask(servers, proxy):
     url = f"https://{servers.words['SERVER']}/version"
-    return http_request.ask("GET", url, timeout=10, proxy=proxy + servers.words["PROXY"])
+    # The variables do not apply to a server on this machine.
+    with patch.object(http_request, "proxy_of", return_value=proxy + servers.words["PROXY"]):
+        return http_request.ask("GET", url, timeout=10, use_proxy=True)
 
 
 def test_the_proxy_gets_the_login_in_its_url(servers, folder, monkeypatch):
@@ -39,7 +43,7 @@ def test_a_socks_proxy_works(servers, folder, monkeypatch):
 
 
 def test_the_certificate_of_the_server_is_verified(servers):
-    with pytest.raises(ConnectionError, match="CERTIFICATE_VERIFY_FAILED"):
+    with pytest.raises(OSError, match="CERTIFICATE_VERIFY_FAILED"):
         ask(servers, "http://")
 
 

@@ -1,10 +1,9 @@
-"""TLS clients use certifi's authorities if, and only if, Python's trust store is empty."""
+"""TLS clients trust the authorities of Python's trust store, and an error says how to add one."""
 
 import ssl
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
-import certifi
 import pytest
 import urllib3
 
@@ -26,16 +25,12 @@ class Handler(BaseHTTPRequestHandler):
 
 @pytest.fixture
 def url(tmp_path, monkeypatch):
-    """A server whose authority only certifi has, for a Python whose trust store is empty."""
+    """A server whose authority is in authority.pem, and not in the trust store."""
     authority = Authority.create("public")
     pair = authority.issue("server", hosts=("127.0.0.1",))
     (tmp_path / "server.pem").write_text(pair.cert + pair.key)
-    (tmp_path / "certifi.pem").write_text(authority.pair.cert)
+    (tmp_path / "authority.pem").write_text(authority.pair.cert)
 
-    no_paths = ssl.get_default_verify_paths()._replace(cafile=None, capath=None)
-    monkeypatch.setattr(ssl, "get_default_verify_paths", lambda: no_paths)
-    monkeypatch.setattr(ssl.SSLContext, "load_default_certs", lambda *_: None)
-    monkeypatch.setattr(certifi, "where", lambda: str(tmp_path / "certifi.pem"))
     monkeypatch.delenv("SSL_CERT_FILE", raising=False)
     monkeypatch.delenv("SSL_CERT_DIR", raising=False)
     tls._context.cache_clear()
@@ -50,8 +45,10 @@ def url(tmp_path, monkeypatch):
     tls._context.cache_clear()
 
 
-def test_an_empty_trust_store_falls_back_to_certifi(url):
+def test_the_authority_in_ssl_cert_file_is_trusted(url, tmp_path, monkeypatch):
     """For downloads, for requests to services, and for an API server whose kubeconfig names no authority."""
+    monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "authority.pem"))
+
     assert download._text(url) == ""
     assert http_request.ask("GET", url, timeout=10).status == 200
 
@@ -60,18 +57,10 @@ def test_an_empty_trust_store_falls_back_to_certifi(url):
         assert pools.request("GET", url, retries=False).status == 200
 
 
-@pytest.mark.parametrize("chosen_by", ["system", "user"])
-def test_a_trust_store_is_never_extended(url, chosen_by, tmp_path, monkeypatch):
-    """An administrator may have removed authorities on purpose. The error says how to add one."""
-    if chosen_by == "user":
-        monkeypatch.setenv("SSL_CERT_DIR", str(tmp_path / "empty"))
-    else:
-        other = Authority.create("company").pair.cert
-        monkeypatch.setattr(
-            ssl.SSLContext,
-            "load_default_certs",
-            lambda c, *_: c.load_verify_locations(cadata=other),
-        )
+@pytest.mark.parametrize("is_empty", [True, False])
+def test_an_unknown_authority_is_refused_with_the_remedy(url, is_empty, monkeypatch):
+    if is_empty:
+        monkeypatch.setattr(ssl.SSLContext, "load_default_certs", lambda *_: None)
 
     with pytest.raises(download.Unreachable, match="SSL_CERT_FILE"):
         download._text(url)

@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 from urllib.parse import urlencode, urlsplit
 
-from pytest_k8sha.clusters.kube.transport.proxies import proxy_of
 from pytest_k8sha.core import clock, commands
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.kubernetes.containers import all_containers
@@ -121,7 +120,7 @@ class Registries:
             return self._unavailable.get(image.registry) or self._exists(image)
         except Inconclusive as error:
             return str(error)
-        except http_request.FAILURES as error:
+        except OSError as error:
             return self._unavailable.setdefault(
                 image.registry, f"the request failed ({type(error).__name__})"
             )
@@ -196,4 +195,4 @@ def _scheme(host: str) -> str:
 
 
 def _send(method: str, url: str, headers: dict[str, str]) -> http_request.Reply:
-    return http_request.ask(method, url, timeout=TIMEOUT, headers=headers, proxy=proxy_of(url))
+    return http_request.ask(method, url, timeout=TIMEOUT, headers=headers, use_proxy=True)

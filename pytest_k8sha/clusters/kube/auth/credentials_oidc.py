@@ -9,17 +9,14 @@ from __future__ import annotations
 import base64
 import json
 from collections.abc import Callable, Mapping
-from http.client import HTTPException
+from http import HTTPStatus
 from typing import Any
-from urllib.error import HTTPError
 from urllib.parse import quote_plus, urlencode
-from urllib.request import HTTPSHandler, ProxyHandler, Request, build_opener
 
 from pytest_k8sha.clusters.kube.kubeconfig_rules import has_tls
-from pytest_k8sha.clusters.kube.transport.proxies import proxy_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import EnvironmentFailure
-from pytest_k8sha.core.network import api_only, trust_store
+from pytest_k8sha.core.network import api_only, http_request, trust_store
 
 _TIMEOUT = 30.0
 _LEEWAY = 10.0
@@ -99,31 +96,32 @@ class IdToken:
                 remedy="use an issuer whose addresses begin with https://",
             )
 
+        problem = f"the id-token cannot be refreshed: {url}"
+        form_type = {"Content-Type": "application/x-www-form-urlencoded"} if form else {}
         try:
-            context = trust_store.client_context(
+            tls = trust_store.client_context(
                 self._config.get("idp-certificate-authority"), authority
             )
-            proxies = {"https": proxy} if (proxy := proxy_of(url)) else {}
-            opener = build_opener(ProxyHandler(proxies), HTTPSHandler(context=context))
-            body = urlencode(form).encode() if form else None
-            request = Request(url, body)  # noqa: S310 - of HTTPS alone
-            for name, value in (headers or {}).items():
-                request.add_unredirected_header(name, value)  # a redirect can lead to any server
-
-            with opener.open(request, timeout=_TIMEOUT) as response:
-                answer = json.load(response)
-        except HTTPError as error:
-            with error:
-                detail = error.read(200).decode("utf-8", "replace")
-            problem = f"the id-token cannot be refreshed: {url} returned {error.code} {detail}"
-            raise EnvironmentFailure(problem, remedy=_REMEDY) from error
-        except (OSError, ValueError, HTTPException) as error:
-            raise EnvironmentFailure(
-                f"the id-token cannot be refreshed: {url} did not respond ({error})"
-            ) from error
+            reply = http_request.ask(
+                "POST" if form else "GET",
+                url,
+                urlencode(form).encode() if form else None,
+                timeout=_TIMEOUT,
+                headers={**form_type, **(headers or {})},
+                use_proxy=True,
+                follow_redirects=not form,  # a redirect can lead to any server, and a form has credentials
+                tls=tls,
+            )
+            if reply.status >= HTTPStatus.MULTIPLE_CHOICES:
+                raise EnvironmentFailure(
+                    f"{problem} returned {reply.status} {reply.text[:200]}", remedy=_REMEDY
+                )
+            answer = json.loads(reply.body)
+        except (OSError, ValueError) as error:
+            raise EnvironmentFailure(f"{problem} did not respond ({error})") from error
 
         if not isinstance(answer, dict):
-            raise EnvironmentFailure(f"the id-token cannot be refreshed: {url} returned {answer!r}")
+            raise EnvironmentFailure(f"{problem} returned {answer!r}")
         return answer
 
 

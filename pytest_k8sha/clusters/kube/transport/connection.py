@@ -28,12 +28,12 @@ from pytest_k8sha.clusters.kube.auth.credential_source import (
     unusable,
 )
 from pytest_k8sha.clusters.kube.auth.user_credentials import source_of
-from pytest_k8sha.clusters.kube.transport.proxies import proxy_of
 from pytest_k8sha.clusters.kube.transport.tls import pooled, unverified
 from pytest_k8sha.core import files
 from pytest_k8sha.core.errors import LOGIN_REMEDY, EnvironmentFailure
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.network import api_only
+from pytest_k8sha.core.network.proxies import proxy_of
 
 if TYPE_CHECKING:
     from kubernetes.client import ApiClient, Configuration

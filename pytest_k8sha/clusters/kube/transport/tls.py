@@ -104,7 +104,6 @@ def _context(
         context.load_verify_locations(*trusted)
     else:
         context.load_default_certs()  # urllib3 does this only for contexts that it created
-        trust_store.fill_if_empty(context)
 
     if client[0]:
         context.load_cert_chain(*client)

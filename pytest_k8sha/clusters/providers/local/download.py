@@ -10,35 +10,37 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
-import http.client
 import json
 import platform
 import re
 import shutil
-import ssl
 import sys
 import tarfile
-import urllib.error
-import urllib.request
 import zipfile
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import partial
+from http import HTTPStatus
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.local.progress import ProgressReporter
 from pytest_k8sha.core import files, wait
 from pytest_k8sha.core.errors import ChecksumMismatch, EnvironmentFailure
-from pytest_k8sha.core.network import trust_store
+from pytest_k8sha.core.network import http_request
 
 if TYPE_CHECKING:
+    import urllib3
+
     from pytest_k8sha.clusters.providers.base import Progress
 
 _TIMEOUT = 15.0
 _FIRST_ANSWER = 10.0
+"""Seconds for a small file. This first request to a host tests connectivity: if DNS fails or packets are dropped, the
+system's own timeouts are too long."""
 _RETRY_FOR = 60.0
 _RETRY_AFTER = 0.5
-_BUSY = {http.HTTPStatus.REQUEST_TIMEOUT, http.HTTPStatus.TOO_MANY_REQUESTS}
+_BUSY = {HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS}
 _BLOCK = 1 << 20
 _SHA256 = re.compile(r"\b[0-9a-f]{64}\b")
 _DESCRIPTIONS = "https://api.github.com/repos"
@@ -66,10 +68,8 @@ them."""
 class Unreachable(EnvironmentFailure):
     """The file does not exist or the server does not respond, so the next source is tried."""
 
-    @property
-    def is_file_missing(self) -> bool:
-        """Whether the server responded, but not with the file."""
-        return isinstance(self.__cause__, urllib.error.HTTPError)
+    is_file_missing = False
+    """Whether the server responded, but not with the file."""
 
 
 class _Cut(EnvironmentFailure):
@@ -207,7 +207,7 @@ def _checksum(release: Release) -> str:
 def _text(url: str, size: int = _BLOCK) -> str:
     """Reads a small file, and tries again while the server is busy. Raises `Unreachable` and `WaitTimeout`."""
     return wait.eventually(
-        partial(_read_in_time, url, size),
+        partial(_read, url, size),
         what=f"the download of {url}",
         timeout=_RETRY_FOR,
         interval=_RETRY_AFTER,
@@ -215,107 +215,76 @@ def _text(url: str, size: int = _BLOCK) -> str:
     )
 
 
-def _read_in_time(url: str, size: int) -> str:
-    """Reads a URL with a short deadline. This first request to a host tests connectivity: if DNS fails or packets are
-    dropped, the system's own timeouts are too long."""
-    answer = wait.at_once({url: lambda: _read(url, size)}, _FIRST_ANSWER).get(url)
-    if answer is None:
-        raise Unreachable(f"{url} did not answer within {_FIRST_ANSWER:g} s")
-    if isinstance(answer, Exception):
-        raise answer
-    return answer
-
-
 def _read(url: str, size: int) -> str:
+    if not url.startswith(("https://", "http://")):
+        remedy = "write K8SHA_MIRROR as https://HOST/PATH"
+        raise EnvironmentFailure("this is not a valid download URL", value=url, remedy=remedy)
+
     try:
-        with _open(url) as answer:
-            raw: bytes = answer.read(size)
-    except (OSError, http.client.HTTPException) as error:
-        if isinstance(error, urllib.error.HTTPError):
-            error.close()  # it is an answer too, with a connection
-            _raise_if_temporary(url, error)
-        raise Unreachable(f"{url} cannot be read ({error})", remedy=_remedy_for(error)) from error
-    return raw.decode("utf-8", "replace")
+        reply = http_request.ask(
+            "GET", url, timeout=_FIRST_ANSWER, use_proxy=True, follow_redirects=True, max_bytes=size
+        )
+    except OSError as error:
+        raise Unreachable(f"{url} cannot be read ({error})") from error
+
+    _require_success(url, reply.status, reply.headers)
+    return reply.text
 
 
 def _get(url: str, part: Path, pace: ProgressReporter, progress: Progress) -> bool:
     """Fetches what ``part`` lacks. Raises `_Cut` when the connection broke before the end."""
     offset = part.stat().st_size if part.exists() else 0
     headers = {"Range": f"bytes={offset}-"} if offset else {}
+    has_responded = False
     try:
-        with _open(url, headers) as answer:
-            resumed = answer.status == http.HTTPStatus.PARTIAL_CONTENT
-            length = answer.headers.get("Content-Length")
-            expected = int(length) if length else None
-            _check_room(part, expected or 0)
-            if resumed:
+        with http_request.stream(
+            "GET", url, timeout=_TIMEOUT, headers=headers, use_proxy=True, follow_redirects=True
+        ) as response:
+            has_responded = True
+            if response.status == HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE:
+                return True  # all of it is there; the checksum will tell
+            _require_success(url, response.status, response.headers)
+
+            is_resumed = response.status == HTTPStatus.PARTIAL_CONTENT
+            if is_resumed:
                 progress(f"resumed after {offset >> 20} MiB")
-
-            before, received = offset if resumed else 0, 0
-            with part.open("ab" if resumed else "wb") as file:
-                while block := answer.read(_BLOCK):
-                    file.write(block)
-                    received += len(block)
-                    if expected:
-                        pace.reaches(
-                            before + received >> 20,
-                            before + expected >> 20,
-                            "MiB",
-                            before=before >> 20,
-                        )
-    except urllib.error.HTTPError as error:
-        error.close()
-        if error.code == http.HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE:
-            return True  # all of it is there; the checksum will tell
-        _raise_if_temporary(url, error)
-        raise Unreachable(f"{url} returned HTTP {error.code}") from error
-    except urllib.error.URLError as error:
-        if isinstance(error.reason, (ConnectionResetError, TimeoutError)):
-            raise _Cut(f"the download of {url} was interrupted ({error.reason})") from error
-        raise Unreachable(
-            f"{url} cannot be reached ({error.reason})", remedy=_remedy_for(error)
-        ) from error
-    except (OSError, http.client.HTTPException) as error:
-        raise _Cut(f"the download of {url} was interrupted ({error})") from error
-
-    if expected is not None and received < expected:
-        raise _Cut(f"the download of {url} was interrupted after {received} of {expected} bytes")
+            _save(response, part, offset if is_resumed else 0, pace)
+    except OSError as error:
+        if has_responded or isinstance(error, ConnectionResetError | TimeoutError):
+            raise _Cut(f"the download of {url} was interrupted ({error})") from error
+        raise Unreachable(f"{url} cannot be reached ({error})") from error
     return True
 
 
-def _raise_if_temporary(url: str, error: urllib.error.HTTPError) -> None:
-    """Raises `_Cut` for a status after which the same request may succeed."""
-    if error.code not in _BUSY and error.code < http.HTTPStatus.INTERNAL_SERVER_ERROR:
+def _save(
+    response: urllib3.BaseHTTPResponse, part: Path, offset: int, pace: ProgressReporter
+) -> None:
+    """Writes the body to ``part``, after the first ``offset`` bytes."""
+    expected = response.length_remaining or 0
+    _check_room(part, expected)
+
+    with part.open("ab" if offset else "wb") as file:
+        while block := response.read1(_BLOCK):
+            file.write(block)
+            if expected:
+                pace.reaches(file.tell() >> 20, offset + expected >> 20, "MiB", before=offset >> 20)
+
+
+def _require_success(url: str, status: int, headers: Mapping[str, str]) -> None:
+    """Raises `_Cut` for a status after which the same request may succeed, and `Unreachable` for any other failure."""
+    if status < HTTPStatus.MULTIPLE_CHOICES:
         return
 
-    temporary = _Cut(f"{url} returned HTTP {error.code}")
-    seconds = error.headers.get("Retry-After", "")
-    if seconds.isdecimal():
-        temporary.retry_after = float(seconds)
-    raise temporary from error
+    if status in _BUSY or status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+        temporary = _Cut(f"{url} returned HTTP {status}")
+        seconds = headers.get("retry-after", "")
+        if seconds.isdecimal():
+            temporary.retry_after = float(seconds)
+        raise temporary
 
-
-def _open(url: str, headers: dict[str, str] | None = None) -> http.client.HTTPResponse:
-    request = _request(url, headers)
-    context = trust_store.client_context()
-    response: http.client.HTTPResponse = urllib.request.urlopen(  # noqa: S310 - see _request
-        request, timeout=_TIMEOUT, context=context
-    )
-    return response
-
-
-def _remedy_for(error: Exception) -> str | None:
-    is_untrusted = isinstance(error, urllib.error.URLError) and isinstance(
-        error.reason, ssl.SSLCertVerificationError
-    )
-    return trust_store.REMEDY if is_untrusted else None
-
-
-def _request(url: str, headers: dict[str, str] | None = None) -> urllib.request.Request:
-    if not url.startswith(("https://", "http://")):
-        remedy = "write K8SHA_MIRROR as https://HOST/PATH"
-        raise EnvironmentFailure("this is not a valid download URL", value=url, remedy=remedy)
-    return urllib.request.Request(url, headers=headers or {})  # noqa: S310 - only http and https come here
+    missing = Unreachable(f"{url} cannot be read (HTTP {status})")
+    missing.is_file_missing = True
+    raise missing
 
 
 def _check_room(path: Path, size: int) -> None:

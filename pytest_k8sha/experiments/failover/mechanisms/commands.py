@@ -58,7 +58,7 @@ def _call(url: str, timeout: float, method: str, headers: Mapping[str, str]) -> 
     request = f"{method} {_display_name([url])}"
     try:
         reply = http_request.ask(method, url, timeout=timeout, headers=headers)
-    except http_request.FAILURES as error:
+    except OSError as error:
         raise MechanismFailed(f"{request} got no answer: {type(error).__name__} {error}") from error
 
     if reply.status >= 300:

@@ -224,5 +224,5 @@ def _timed(step: Callable[[], Any]) -> tuple[float, float]:
 def _responds(url: str) -> bool:
     try:
         return http_request.ask("GET", url, timeout=_PROBE_TIMEOUT).status == 200
-    except http_request.FAILURES:
+    except OSError:
         return False

@@ -66,7 +66,7 @@ def first_answer(
     def request() -> http_request.Reply:
         try:
             reply = http_request.ask(method, url, body, timeout=_REQUEST_TIMEOUT)
-        except http_request.FAILURES as error:
+        except OSError as error:
             raise AssertionError(f"{type(error).__name__}: {error}") from error
 
         # 501 is a final answer: the server does not support the method.

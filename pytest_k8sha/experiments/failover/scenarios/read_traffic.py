@@ -194,7 +194,7 @@ class ReadTraffic(Traffic):
                 url is not None
                 and _match(pattern, http_request.ask("GET", url, timeout=self.timeout).text) == name
             )
-        except http_request.FAILURES:
+        except OSError:
             return False
 
 

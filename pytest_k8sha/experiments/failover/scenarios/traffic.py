@@ -310,7 +310,7 @@ def forget(url: str, timeout: float) -> None:
     def deleted() -> bool:
         try:
             reply = http_request.ask("DELETE", url, timeout=_START_TIMEOUT)
-        except http_request.FAILURES:
+        except OSError:
             return False
 
         if 300 <= reply.status < 500 and reply.status != 404:

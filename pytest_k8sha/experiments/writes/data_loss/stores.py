@@ -153,7 +153,7 @@ class HttpStore:
             )
         except ConnectionRefusedError:
             return WriteOutcome.FAIL
-        except http_request.FAILURES:
+        except OSError:
             return WriteOutcome.INFO
 
         self.answered(seq, reply)
@@ -172,7 +172,7 @@ class HttpStore:
         try:
             reply = http_request.ask("GET", self._url, timeout=READ_TIMEOUT)
             content = json.loads(reply.body) if reply.status == 200 else None
-        except (*http_request.FAILURES, ValueError) as error:
+        except (OSError, ValueError) as error:
             raise Inconclusive(f"{self._url} cannot be read: {error}") from error
 
         self.shown(reply)

@@ -163,7 +163,7 @@ class Service:
             return http_request.ask(
                 method, url + path, text.encode(), timeout=timeout, headers=headers
             ).status
-        except http_request.FAILURES:
+        except OSError:
             return 0
 
     def catch_up(self) -> None:
@@ -232,7 +232,7 @@ class Service:
             if reply.status != 200:
                 return None
             return dict(json.loads(reply.body))
-        except (*http_request.FAILURES, ValueError):
+        except OSError, ValueError:
             return None
 
     def answer(self, request: Request) -> Response:

@@ -56,7 +56,7 @@ class WriteLease:
                     "POST", url, json.dumps(request).encode(), timeout=timeout, headers=headers
                 )
                 lease = json.loads(reply.body)
-            except (*http_request.FAILURES, ValueError):
+            except OSError, ValueError:
                 return False  # the current lease lasts until it expires
 
             if reply.status != 200:

@@ -25,6 +25,7 @@ from pytest_k8sha.clusters.providers.local.components import (
 )
 from pytest_k8sha.clusters.providers.local.programs import EtcdTools, Finder
 from pytest_k8sha.core.errors import ProgramUnavailable
+from pytest_k8sha.core.network import http_request
 from pytest_k8sha.core.settings import Settings
 from tests.beside import unreachable_url
 
@@ -275,13 +276,13 @@ def unreachable_mirror(request, monkeypatch):
 
 
 def test_an_unreachable_mirror_is_not_retried(settings, unreachable_mirror, monkeypatch):
-    open_url = Mock(wraps=download._open)
-    monkeypatch.setattr(download, "_open", open_url)
+    open_url = Mock(wraps=http_request.stream)
+    monkeypatch.setattr(http_request, "stream", open_url)
 
     with pytest.raises(ProgramUnavailable, match="cannot be read"):
         Finder(replace(settings, mirror=unreachable_mirror), DEFAULT_VERSION).all()
 
-    urls = [call.args[0] for call in open_url.call_args_list]
+    urls = [call.args[1] for call in open_url.call_args_list]
     assert urls
     assert len(urls) == len(set(urls))
 

@@ -123,8 +123,8 @@ def test_silent_servers_end_at_the_time_limit() -> None:
 def test_the_proxy_of_the_environment_is_used(monkeypatch: pytest.MonkeyPatch) -> None:
     """Many clusters reach a chat through a proxy only."""
     with webhook() as proxy, webhook() as hook:
-        monkeypatch.setenv("no_proxy", "")
-        monkeypatch.setenv("http_proxy", proxy.url)
+        monkeypatch.setattr("pytest_k8sha.core.network.proxies._is_excepted", lambda *_: False)
+        monkeypatch.setenv("HTTP_PROXY", proxy.url)
         deliver(f"{hook.url}/hook")
     assert (proxy.paths, hook.paths) == ([f"{hook.url}/hook"], [])
 

@@ -231,7 +231,7 @@ def test_no_key_is_left_behind(tmp_path: Path) -> None:
     )
 
     def asked() -> bool:
-        with suppress(*http_request.FAILURES):
+        with suppress(OSError):
             # Its cluster is not there.
             return http_request.ask("GET", f"http://{at}/health", timeout=5).status == 503
         return False

@@ -100,9 +100,7 @@ def test_two_tenants_of_a_server_in_a_plan_are_queried_separately(server):
 def test_the_proxy_of_the_environment_is_used(server, monkeypatch):
     monkeypatch.setenv("HTTP_PROXY", server.url)
     # Loopback addresses bypass a proxy, and a test uses no other.
-    monkeypatch.setattr(
-        "pytest_k8sha.clusters.kube.transport.proxies._is_excepted", lambda *_: False
-    )
+    monkeypatch.setattr("pytest_k8sha.core.network.proxies._is_excepted", lambda *_: False)
 
     MetricsServer(url=server.url).connect().evaluate("up")
 

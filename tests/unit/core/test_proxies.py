@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pytest_k8sha.clusters.kube.transport.proxies import proxy_of
+from pytest_k8sha.core.network.proxies import proxy_of
 
 
 @pytest.mark.parametrize(
