@@ -36,6 +36,7 @@ RESTRICTED_IMPORTS = {
         "core/network/http_request.py",  # for servers other than Kubernetes
     },
     "requests": set(),
+    "h11": {"clusters/kube/streaming/http_response.py"},
 }
 """Which files may import what; a name that ends in / stands for a folder."""
 

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Self
 from urllib.parse import quote
 
 from pytest_k8sha.clusters.kube.streaming.forward import ERRORS, LANES, Forward
-from pytest_k8sha.clusters.kube.streaming.http_response import length, read
+from pytest_k8sha.clusters.kube.streaming.http_response import ResponseReader
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import RequestError, TransportError
 from pytest_k8sha.core.wait import parallel_map
@@ -45,8 +45,8 @@ class Lane:
     path: str
     sent: float = 0.0
     answered: float | None = None
-    raw: bytearray = field(default_factory=bytearray)
     problem: str = ""
+    _response: ResponseReader = field(default_factory=ResponseReader, repr=False, compare=False)
 
     @property
     def done(self) -> bool:
@@ -64,25 +64,20 @@ class Lane:
         """The HTTP status; 0 without a complete response."""
         if self.answered is None:
             return 0
-        # The response starts with a line such as "HTTP/1.1 200 OK".
-        return int(self.raw.split(b" ", 2)[1])
+        return self._response.status
 
     @property
     def body(self) -> str:
         if self.answered is None:
             return ""
-        return read(bytes(self.raw), "GET")[2]
+        return self._response.body
 
     def take(self, data: bytes) -> None:
         """Appends bytes to the response, and marks it complete at its end."""
-        self.raw += data
-        try:
-            declared_length = length(self.raw)
-        except ValueError:
-            self.problem = "the agent's response has an invalid chunk size"
-            return
-
-        if 0 < declared_length <= len(self.raw):
+        self._response.feed(data)
+        if self._response.problem:
+            self.problem = f"from the agent: {self._response.problem}"
+        elif self._response.is_complete:
             self.answered = clock.now()
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 
-from pytest_k8sha.clusters.kube.streaming.http_response import length
+from pytest_k8sha.clusters.kube.streaming.http_response import ResponseReader
 from pytest_k8sha.experiments.probes.clients.protocols import HttpClient, Result
 
 ENDED = "the keep-alive connection was closed"
@@ -16,8 +16,8 @@ class PipelinedConnection(asyncio.Protocol):
     request that timed out is not mistaken for the next one."""
 
     def __init__(self) -> None:
-        self._data = bytearray()
-        self._waiting: deque[asyncio.Future[bytes]] = deque()
+        self._unread = b""
+        self._waiting: deque[tuple[ResponseReader, asyncio.Future[ResponseReader]]] = deque()
         self._transport: asyncio.Transport | None = None
         self._ended = False
 
@@ -30,31 +30,44 @@ class PipelinedConnection(asyncio.Protocol):
         """Whether the connection is open and no response is outstanding, even to a request that timed out."""
         return not (self._ended or self._waiting)
 
-    def send(self, request: bytes) -> asyncio.Future[bytes]:
+    def send(self, request: bytes, method: str = "GET") -> asyncio.Future[ResponseReader]:
         """Returns a future of the response. Raises ConnectionResetError if the connection has closed."""
         if self._ended or self._transport is None:
             raise ConnectionResetError(ENDED)
 
-        response: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
-        self._waiting.append(response)
+        future: asyncio.Future[ResponseReader] = asyncio.get_running_loop().create_future()
+        self._waiting.append((ResponseReader(method), future))
         self._transport.write(request)
-        return response
+        return future
 
     def data_received(self, data: bytes) -> None:
-        self._data += data
-        # Hand each complete response in the buffer to the oldest request. One that timed out is already done, and
-        # its response is dropped.
-        while self._waiting and 0 < (end := length(self._data)) <= len(self._data):
-            response = self._waiting.popleft()
-            if not response.done():
-                response.set_result(bytes(self._data[:end]))
-            del self._data[:end]
+        self._unread += data
+        while self._waiting and self._unread:
+            response, future = self._waiting[0]
+            response.feed(self._unread)
+            self._unread = response.unread if response.is_complete else b""
+            if not response.has_ended:
+                return
 
-    def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002 - the cause does not matter
+            self._waiting.popleft()
+            if not future.done():  # the response to a request that timed out is dropped
+                future.set_result(response)
+            if response.problem:
+                self.connection_lost(None)  # it is not known where the next response starts
+
+    def connection_lost(self, exc: Exception | None) -> None:
         self._ended = True
-        for response in self._waiting:
-            if not response.done():
-                response.set_exception(ConnectionResetError(ENDED))
+        while self._waiting:
+            response, future = self._waiting.popleft()
+            if exc is None:
+                response.feed_eof()
+
+            if future.done():
+                continue
+            if response.is_complete:
+                future.set_result(response)
+            else:
+                future.set_exception(ConnectionResetError(ENDED))
 
 
 class KeepAliveClient(HttpClient):
@@ -68,7 +81,8 @@ class KeepAliveClient(HttpClient):
             self._line = asyncio.create_task(self._open())
         # A timeout must not cancel the connection of other requests.
         line = await asyncio.shield(self._line)
-        return self._answered(nonce, await line.send(self._asked(nonce)), complete=True)
+        response = await line.send(self._asked(nonce), self._order["method"])
+        return self._answered(nonce, response)
 
     async def _open(self) -> PipelinedConnection:
         host = (await self._address.hosts())[0]

@@ -18,10 +18,9 @@ import threading
 from collections import deque
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.streaming.forward import ERRORS, Forward
-from pytest_k8sha.clusters.kube.streaming.http_response import read
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.runtime import descriptors
@@ -32,6 +31,9 @@ from pytest_k8sha.experiments.probes.clients.keepalive import PipelinedConnectio
 from pytest_k8sha.experiments.probes.clients.pod_requests import KINDS, AgnhostRequest
 from pytest_k8sha.experiments.probes.clients.protocols import Result
 from pytest_k8sha.experiments.probes.sample import RequestOutcome
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.kube.streaming.http_response import ResponseReader
 
 TUNNEL_RATE = 10.0
 """Commands per second on one tunnel: the agent waits 5 s for an unresponsive target, and a tunnel has 60 streams."""
@@ -140,7 +142,7 @@ class _Ping:
         if line is not None:
             line.send(_get("/hostname")).add_done_callback(self._answered)
 
-    def _answered(self, answer: asyncio.Future[bytes]) -> None:
+    def _answered(self, answer: asyncio.Future[ResponseReader]) -> None:
         if not answer.cancelled() and answer.exception() is None:
             self.seen = clock.now()
 
@@ -196,12 +198,14 @@ class PodProbeClient:
     def _idle_line(self) -> PipelinedConnection | None:
         return next((line for tunnel in self._tunnels if (line := tunnel.line())), None)
 
-    def _parse_report(self, nonce: str, data: bytes) -> Result:
+    def _parse_report(self, nonce: str, report: ResponseReader) -> Result:
+        if report.problem:
+            return Result(RequestOutcome.MISSED, detail=f"from the agent: {report.problem}")
+        if report.status != 200:  # the agent sent no request: the name did not resolve
+            return Result(RequestOutcome.ERROR, detail=f"in the pod: {report.body.strip()}"[:200])
+
         try:
-            status, _, body = read(data, "GET")
-            if status != 200:  # the agent sent no request: the name did not resolve
-                return Result(RequestOutcome.ERROR, detail=f"in the pod: {body.strip()}"[:200])
-            responses, errors = dialled(body)
+            responses, errors = dialled(report.body)
         except ValueError as error:
             return Result(
                 RequestOutcome.MISSED, detail=f"the agent's answer cannot be read: {error}"[:200]

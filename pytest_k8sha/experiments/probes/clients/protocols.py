@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import asyncio
 import errno
-import http.client
 import json
 import secrets
 import socket
@@ -19,10 +18,9 @@ import ssl
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
-from functools import partial
 from typing import Any
 
-from pytest_k8sha.clusters.kube.streaming import http_response
+from pytest_k8sha.clusters.kube.streaming.http_response import ResponseReader
 from pytest_k8sha.core.network import trust_store
 from pytest_k8sha.experiments.probes.sample import RequestOutcome
 
@@ -229,26 +227,31 @@ class HttpClient:
         self._good_statuses = frozenset(order["status"])
 
     async def send(self, nonce: str) -> Result:
-        has_ended = partial(http_response.is_complete, method=self._order["method"])
-        complete, data = await talk(self._address, self._asked(nonce), has_ended, self._tls)
-        return self._answered(nonce, data, complete=complete)
+        response = ResponseReader(self._order["method"])
+        read_bytes = 0
+
+        def has_ended(received: bytearray) -> bool:
+            nonlocal read_bytes
+            response.feed(bytes(received[read_bytes:]))
+            read_bytes = len(received)
+            return response.has_ended
+
+        _, data = await talk(self._address, self._asked(nonce), has_ended, self._tls)
+        if not data:
+            return Result(RequestOutcome.RESET, detail="closed without an answer")
+
+        response.feed_eof()
+        return self._answered(nonce, response)
 
     def _asked(self, nonce: str) -> bytes:
         """Returns the request with this nonce."""
         return self._request.replace(NONCE, nonce).encode()
 
-    def _answered(self, nonce: str, data: bytes | bytearray, *, complete: bool) -> Result:
-        """Parses the bytes of a response, and returns the result."""
-        if not data:
-            return Result(RequestOutcome.RESET, detail="closed without an answer")
-
-        try:
-            status, headers, body = http_response.read(bytes(data), self._order["method"])
-        except (http.client.HTTPException, ValueError) as error:
-            cut = "" if complete else "truncated: "
-            return Result(RequestOutcome.WRONG, detail=f"{cut}{type(error).__name__} {error}"[:200])
-
-        return self._judge(nonce, status, headers, body)
+    def _answered(self, nonce: str, response: ResponseReader) -> Result:
+        """Returns the result for a response that has ended."""
+        if response.problem:
+            return Result(RequestOutcome.WRONG, detail=response.problem)
+        return self._judge(nonce, response.status, response.headers, response.body)
 
     def _judge(self, nonce: str, status: int, headers: dict[str, str], body: str) -> Result:
         """Checks the status, the nonce, the expected text and the instance of a response, in that order."""

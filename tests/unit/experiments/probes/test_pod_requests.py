@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.api.cluster import Cluster
-from pytest_k8sha.clusters.kube.streaming.http_response import length
+from pytest_k8sha.clusters.kube.streaming.http_response import ResponseReader
 from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.core.errors import NotEvaluated, UsageError
@@ -83,14 +83,9 @@ def test_the_agents_words(
     )
     order: dict[str, Any] = inside(cluster(tmp_path), "http://web/", expect="welcome").describe()
     asker = PodProbeClient({**order, **POD})
-    assert asker._parse_report("nonce", answer).outcome is outcome
-
-
-def test_an_answer_in_chunks_ends_where_it_says() -> None:
-    """Also where it holds what looks like an end, and when the next answer follows at once."""
-    whole = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n8\r\n\r\n0\r\n\r\nx\r\n2\r\nok\r\n0\r\n\r\n"
-    assert length(bytearray(whole + b"HTTP/1.1 200 OK\r\n")) == len(whole)
-    assert [length(bytearray(whole[:n])) for n in range(len(whole))].count(0) == len(whole)
+    report = ResponseReader()
+    report.feed(answer)
+    assert asker._parse_report("nonce", report).outcome is outcome
 
 
 def test_the_way_is_not_taken_for_the_service() -> None:

@@ -16,6 +16,7 @@ from urllib.parse import parse_qs, unquote_to_bytes, urlsplit
 
 import pytest
 
+from pytest_k8sha.clusters.kube.streaming.http_response import ResponseReader
 from pytest_k8sha.clusters.providers.local.certs import Authority
 from pytest_k8sha.experiments.probes.clients.pod_client import PodProbeClient, _get
 from pytest_k8sha.experiments.probes.clients.pod_requests import UNSIGNED, RelayedHttpRequest
@@ -136,7 +137,10 @@ def ask(agent: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Ask:
             line.makefile("rb") as answer,
         ):
             line.sendall(_get(errands._target.errand("ab12cd34ef56")))
-            return errands._parse_report("ab12cd34ef56", answer.read())
+            report = ResponseReader()
+            report.feed(answer.read())
+            report.feed_eof()
+            return errands._parse_report("ab12cd34ef56", report)
 
     return asked
 
