@@ -5,12 +5,13 @@ The index has them. For a night before the index, only its SARIF report does, wh
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core import fast_json, limits
+from pytest_k8sha.core import limits
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.drills.continuity.index.entries import AcceptedFinding, ExceptionEntry
@@ -81,7 +82,7 @@ class ExceptionLog:
 
 def _read_sarif(path: Path) -> tuple[list[ExceptionEntry], set[str]]:
     """Returns the exceptions in a SARIF file, and the ids of its failed findings."""
-    log = fast_json.loads(limits.read_bytes(path))
+    log = json.loads(limits.read_bytes(path))
     failed = set()
     accepted = []
     for result in log["runs"][0]["results"]:

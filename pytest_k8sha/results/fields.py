@@ -15,6 +15,7 @@ So the types in such annotations must be imported at run time, also in the modul
 
 from __future__ import annotations
 
+import pickle
 import sys
 from collections.abc import Callable
 from dataclasses import MISSING, fields, is_dataclass
@@ -34,7 +35,6 @@ from typing import (
     get_type_hints,
 )
 
-from pytest_k8sha.core import fast_json
 from pytest_k8sha.core.model import Verdict
 
 Reader = Callable[[Any], Any]
@@ -82,7 +82,7 @@ def deduplicated(annotation: Any) -> Reader:
     recent: dict[bytes, Any] = {}
 
     def read_once(data: object) -> Any:
-        key = fast_json.fingerprint(data)
+        key = pickle.dumps(data)  # unlike ==, it tells 1 from True
         value = recent.get(key)
         if value is None:
             if len(recent) >= _CACHE_SIZE:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 from hashlib import sha256
 from typing import Any, TypedDict, cast
 
@@ -30,18 +29,14 @@ def _number(text: str) -> int | float:
 
 _FIELD_TYPES = {"seq": int, "time": str, "kind": str, "data": dict, "prev": str, "hash": str}
 _DECODER = json.JSONDecoder(parse_int=_number)
-_DIGITS_AS_ZEROS = bytes.maketrans(b"123456789", b"000000000")
-_LONG_NUMBER = b"0" * len(str(MAX_INT))
-# What orjson writes unlike RFC 8785: 1.0, 1e21, and (in the order of keys) characters beyond
-# U+FFFF.
-_WHOLE_FLOAT = re.compile(rb"\.0[,}\]]")
-_EXPONENT = re.compile(rb"e(?<=\de)[+-]?\d+[,}\]]")
-_ASTRAL = re.compile(rb"[\xf0-\xf4]")
 
 
 def encode(line: Line) -> tuple[bytes, str]:
     """The line as bytes with its newline, and its hash."""
-    body = _canonical_form({key: value for key, value in line.items() if key != "hash"})
+    import rfc8785  # most commands only read
+
+    content: dict[str, Any] = {key: value for key, value in line.items() if key != "hash"}
+    body = rfc8785.dumps(content)
     digest = sha256(body).hexdigest()
     tail = _tail(line)
     return body[: -len(tail)] + f'"hash":"{digest}",'.encode() + tail + b"\n", digest
@@ -55,7 +50,7 @@ def _tail(line: Line) -> bytes:
 def parse(raw: bytes) -> Line | None:
     """The line in ``raw``; None for anything else."""
     try:
-        line = _decode(raw)
+        line = _DECODER.decode(raw.decode("utf-8-sig", "surrogatepass"))
     except ValueError, RecursionError:
         return None
 
@@ -67,17 +62,6 @@ def parse(raw: bytes) -> Line | None:
     if limits.nested_too_deeply(line):
         return None
     return cast("Line", line)
-
-
-def _decode(raw: bytes) -> Any:
-    """Parses a line. Only one that may have a number above 2^53 - 1 needs the slower `_DECODER`."""
-    from pytest_k8sha.core import fast_json
-
-    # This is faster than a regular expression.
-    has_long_number = _LONG_NUMBER in raw.translate(_DIGITS_AS_ZEROS)
-    if raw.startswith(b'{"') and not has_long_number:
-        return fast_json.loads(raw)
-    return _DECODER.decode(raw.decode("utf-8", "surrogatepass").removeprefix("\ufeff"))
 
 
 def damage(raw: bytes, line: Line) -> str:
@@ -99,27 +83,9 @@ def damage(raw: bytes, line: Line) -> str:
 
 def canonical(raw: bytes, line: Line) -> bool:
     """Whether ``raw`` is the form that RFC 8785 gives the line."""
-    try:
-        return _canonical_form(cast("dict[str, Any]", line)) == raw
-    except ValueError, RecursionError:
-        return False
-
-
-def _canonical_form(content: dict[str, Any]) -> bytes:
-    """Returns the content in the form of RFC 8785.
-
-    The much faster orjson writes the same bytes, except for whole floats, exponents, and the order
-    of keys with characters beyond U+FFFF. Its result is used only if it has none of these.
-    """
-    from pytest_k8sha.core import fast_json
-
-    raw = fast_json.sorted_dumps(content)
-    if raw is not None:
-        has_unusual_number = _WHOLE_FLOAT.search(raw) or _EXPONENT.search(raw)
-        has_astral_character = not raw.isascii() and _ASTRAL.search(raw)
-        if not has_unusual_number and not has_astral_character:
-            return raw
-
     import rfc8785
 
-    return rfc8785.dumps(content)
+    try:
+        return rfc8785.dumps(cast("dict[str, Any]", line)) == raw
+    except ValueError, RecursionError:
+        return False

@@ -72,11 +72,6 @@ def test_a_folder_of_plain_manifests_imports_nothing_for_threads_programs_or_has
             command, text=True, capture_output=True, check=False, cwd=tmp_path
         ).stderr.split()
     }
-    # Older versions of orjson import zoneinfo themselves.
-    if "orjson" in modules:
-        program = "import sys, orjson; print(*sys.modules)"
-        of_orjson = subprocess.check_output([sys.executable, "-c", program], text=True).split()
-        modules -= {"zoneinfo"} & {*of_orjson}
 
     assert "pytest_k8sha.lint.output" in modules
     assert (

@@ -5,36 +5,36 @@ A parsed object takes about five times the size of its JSON, and a compressed on
 
 from __future__ import annotations
 
+import pickle
 import zlib
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, NamedTuple, overload
 
-from pytest_k8sha.core import fast_json
 from pytest_k8sha.core.kubernetes.objects import Object
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
 
 LARGE_BYTES = 8 * 2**20
-"""A list with more JSON than this should not be parsed all at once."""
+"""A list with more bytes than this should not be parsed all at once."""
 
 
 class _Entry(NamedTuple):
     data: bytes
-    json_bytes: int
+    uncompressed_bytes: int
 
     @classmethod
     def of(cls, obj: Object) -> _Entry:
-        text = fast_json.fingerprint(obj)
-        return cls(zlib.compress(text, zlib.Z_BEST_SPEED), len(text))
+        data = pickle.dumps(obj)  # about as large as the JSON, and quicker to write and to read
+        return cls(zlib.compress(data, zlib.Z_BEST_SPEED), len(data))
 
     def parse(self) -> Object:
-        obj: Object = fast_json.loads(zlib.decompress(self.data))
+        obj: Object = pickle.loads(zlib.decompress(self.data))  # noqa: S301 - written by `of`
         return obj
 
 
 class CompressedList(Sequence[Object]):
-    """Objects as compressed JSON. Each access parses a new copy, so loop once, and keep only what you need."""
+    """Compressed objects. Each access parses a new copy, so loop once, and keep only what you need."""
 
     def __init__(self, objects: Iterable[Object] = ()) -> None:
         self._entries = [_Entry.of(obj) for obj in objects]
@@ -57,8 +57,8 @@ class CompressedList(Sequence[Object]):
         return objects
 
     @property
-    def json_bytes(self) -> int:
-        return sum(entry.json_bytes for entry in self._entries)
+    def uncompressed_bytes(self) -> int:
+        return sum(entry.uncompressed_bytes for entry in self._entries)
 
     def __len__(self) -> int:
         return len(self._entries)
@@ -94,4 +94,4 @@ class UidIndex:
 
 def is_large(objects: Sequence[Object]) -> bool:
     """Whether the objects are compressed, and would take much memory if they were all parsed."""
-    return isinstance(objects, CompressedList) and objects.json_bytes > LARGE_BYTES
+    return isinstance(objects, CompressedList) and objects.uncompressed_bytes > LARGE_BYTES

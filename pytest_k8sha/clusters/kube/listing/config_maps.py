@@ -29,7 +29,7 @@ def list_config_maps(lists: Snapshot, each_page: Callable[[list[Object]], None])
         nonlocal size
         if size <= MAX_CACHED_BYTES:
             pages.append(CompressedList(page))
-            size += pages[-1].json_bytes
+            size += pages[-1].uncompressed_bytes
         each_page(page)
 
     objects = lists.client.resource("v1", "ConfigMap").list(each_page=keep_and_reduce)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pickle
 import threading
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import dataclass, field
@@ -11,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.listing.compressed_list import CompressedList
 from pytest_k8sha.clusters.kube.resources import SMALL_PAGE
 from pytest_k8sha.clusters.usage.source import UsageSource
-from pytest_k8sha.core import clock, fast_json
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.model import Impact
@@ -206,12 +207,10 @@ class Compactor:
         for key, value in parent.items() if type(parent) is dict else enumerate(parent):
             is_text = type(value) is str
             if is_text or type(value) in {dict, list}:
-                content = value if is_text else fast_json.fingerprint(value)
+                # Unlike ==, these bytes tell 1 from True.
+                content = value if is_text else pickle.dumps(value)
                 first = parts.setdefault(content, value)
                 if first is not value:
                     parent[key] = self._repeated[content] = first
                 elif not is_text:
-                    # orjson gives these a larger table than they need.
-                    if type(value) is dict and len(value) > 8:
-                        value = parent[key] = parts[content] = dict(value.items())
                     self._share(value)

@@ -8,7 +8,6 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core import fast_json
 from pytest_k8sha.core.errors import LOGIN_REMEDY, ApiError, TransportError
 from pytest_k8sha.core.safety.redact import without_quoted_objects
 
@@ -37,7 +36,7 @@ def decoded(
     raw = response.data
     is_json = "json" in response.headers.get("Content-Type", "")
     try:
-        parsed = _parse(raw) if is_json else raw.decode("utf-8", "replace")
+        parsed = json.loads(raw) if is_json else raw.decode("utf-8", "replace")
     except ValueError as error:
         raise TransportError("truncated", method=method, path=path, cause=str(error)) from error
 
@@ -62,15 +61,6 @@ def decoded(
         retry_after=wait,
         login_remedy=login_remedy,
     )
-
-
-def _parse(raw: bytes) -> Any:
-    """Parses JSON. Only API objects go to the fast parser, which rounds integers beyond 64 bits: a
-    proxied service can send those.
-    """
-    if raw.startswith((b'{"kind":', b'{"apiVersion":')):
-        return fast_json.loads(raw)
-    return json.loads(raw)
 
 
 def status_object(body: bytes | None) -> dict[str, Any]:

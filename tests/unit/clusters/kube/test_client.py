@@ -350,7 +350,7 @@ def test_a_client_is_built_from_a_users_own_api_client(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("body", [{"kind": "ConfigMap", "data": "\ud800"}, {"count": 2**70 + 1}])
 def test_unusual_json_is_read_exactly(body: dict[str, Any], tmp_path: Path) -> None:
-    """orjson rejects half a surrogate pair, and rounds the large integer of a proxied service."""
+    """Faster parsers reject half a surrogate pair, or round the large integer of a proxied service."""
     with server(respond("200 OK", body)) as (url, _):
         assert client(url, tmp_path).get("/version") == body
 

@@ -78,14 +78,14 @@ def test_a_compressed_list_takes_a_fraction_of_its_json(server, lists):
 
     tracemalloc.start()
     workflows = lists.compressed(ARGO, "Workflow")
-    json_bytes = workflows.json_bytes
+    uncompressed_bytes = workflows.uncompressed_bytes
     with_list, _ = tracemalloc.get_traced_memory()
     del workflows
     lists.forget()
     without_list, _ = tracemalloc.get_traced_memory()
     tracemalloc.stop()
 
-    assert 0 < with_list - without_list < json_bytes / 5
+    assert 0 < with_list - without_list < uncompressed_bytes / 5
 
 
 @pytest.mark.parametrize("kind", ["ConfigMap", "Secret"])

@@ -105,7 +105,7 @@ class TestLargeList:
 
 
 def test_a_page_with_half_a_surrogate_pair_is_kept():
-    """The cache compares parts with orjson, which cannot encode that."""
+    """The cache compares parts as bytes, and UTF-8 cannot encode that."""
     pods = [item(f"p{number:03}", annotations={"a": "\ud800"}) for number in range(100)]
 
     cached = cached_pods(page(*pods))

@@ -86,7 +86,7 @@ def test_subtler_changes_are_named() -> None:
     ],
     ids=ascii,
 )
-def test_the_fast_canonical_check_agrees_with_rfc_8785(value: str) -> None:
+def test_the_canonical_check_agrees_with_rfc_8785(value: str) -> None:
     """Also for the numbers and keys that the encoder of `json` writes differently."""
     raw = f'{{"data":{{"x":{value}}},"hash":"","kind":"","prev":"","seq":0,"time":""}}'.encode()
     line: Any = record_line.parse(raw)
@@ -146,13 +146,3 @@ def test_reading_only_the_first_line_leaves_no_file_open() -> None:
             next(hash_chain.Reader(RECORD).lines)
 
         assert psutil.Process().num_fds() <= before
-
-
-def test_a_text_that_resembles_an_exponent_needs_no_slow_encoder(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    pytest.importorskip("orjson", reason="orjson has no wheel for this Python")
-    line: Any = json.loads(LINES[0]) | {"data": {"seen": "1 on node-1, 2 on node-2"}}
-    expected = rfc8785.dumps(line)
-    monkeypatch.delattr(rfc8785, "dumps")
-    assert record_line.canonical(expected, line)
