@@ -12,6 +12,11 @@ from typing import TYPE_CHECKING, Any
 
 __version__ = "0.1.0"
 
+# pytest marks the whole package of an installed plugin for assertion rewriting, and has no public way to decline. It
+# would compile each module again, in every run if site-packages is read-only. The loader is pytest's only in that
+# case. The scenarios are still rewritten, because they are test files.
+getattr(__spec__.loader, "_must_rewrite", set()).discard(__name__)
+
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster as Cluster
     from pytest_k8sha.api.fleet import Fleet as Fleet
