@@ -16,6 +16,7 @@ from pytest_k8sha.drills import spec as drill
 from pytest_k8sha.experiments.faults import spec as experiment
 from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 from pytest_k8sha.plugin.options import add_options
+from pytest_k8sha.whatif.plugin import hooks as whatif
 
 if TYPE_CHECKING:
     from pydantic import BaseModel
@@ -128,6 +129,7 @@ def pytest_options() -> list[str]:
 
     parser = Parser()
     add_options(parser)  # type: ignore[arg-type]
+    whatif.pytest_addoption(parser)  # type: ignore[arg-type]
     return [
         *markdown_table(["option", "meaning"], parser.rows),
         "",

@@ -244,7 +244,7 @@ def team_label[F: Callable[..., Any]](function: F) -> F:
 def _registries(
     ctx: click.Context, param: click.Parameter, values: tuple[str, ...]
 ) -> tuple[str, ...]:
-    from pytest_k8sha.whatif.selection import registries
+    from pytest_k8sha.core.network.registry_hosts import registries
 
     return registries(_names(ctx, param, values))
 

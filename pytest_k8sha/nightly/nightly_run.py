@@ -35,10 +35,11 @@ def pytest_sessionfinish(session: pytest.Session) -> None:
     every night, and resolves no finding."""
     from pytest_k8sha.core.errors import ApiError, RequestError
     from pytest_k8sha.core.model import Verdict
+    from pytest_k8sha.core.runtime.pytest_command import RESULTS_PLUGIN
     from pytest_k8sha.plugin import session as sessions
 
     run = sessions.of(session.config)
-    results = session.config.pluginmanager.get_plugin("k8sha-results")
+    results = session.config.pluginmanager.get_plugin(RESULTS_PLUGIN)
     if run is None or results is None:
         return
 

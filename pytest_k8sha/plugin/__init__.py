@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Generator, Sequence
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -26,6 +25,10 @@ __all__ = sorted(
     if getattr(item, "__module__", "") == fixtures.__name__
 )
 
+_TOOLS = ["pytest_k8sha.whatif.plugin.hooks", "pytest_k8sha.drills.plugin.hooks"]
+"""The tools that are plugins of their own. They have no entry points, so that ``-p k8sha`` and ``-p no:k8sha`` apply to
+them too."""
+
 ROOT_FIXTURE = "_k8sha"
 """Every fixture of this plugin depends on it, so a test uses the plugin if this is in its fixture closure. A project's
 own fixture with the same name as one of ours, such as ``cluster``, does not depend on it."""
@@ -34,14 +37,18 @@ _BLOCKS = "pytest_k8sha.core.assertions.blocks"
 """Until this module is imported, no test has created one of our context managers."""
 
 
-def pytest_addoption(parser: pytest.Parser) -> None:
+def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginManager) -> None:
     add_options(parser)
+    # With `pytest_plugins`, pytest would search the entry points of all packages again, for each tool.
+    for name in _TOOLS:
+        pluginmanager.import_plugin(name)
 
 
 def pytest_addhooks(pluginmanager: pytest.PytestPluginManager) -> None:
-    from pytest_k8sha.plugin import hookspecs
+    from pytest_k8sha.plugin import hookspecs, tool_hookspecs
 
     pluginmanager.add_hookspecs(hookspecs)
+    pluginmanager.add_hookspecs(tool_hookspecs)
 
 
 @pytest.hookimpl(trylast=True)
@@ -83,22 +90,6 @@ def _prepare_suites(config: pytest.Config) -> None:
         from pytest_k8sha.plugin.collection.suite_files import UnselectedFiles
 
         config.pluginmanager.register(UnselectedFiles(config), "k8sha-unselected-files")
-
-
-def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> pytest.Collector | None:
-    """Collects a drill file only if the file, or a folder below the working directory, is named explicitly. A drill
-    disrupts clusters, so neither ``pytest`` nor ``pytest .`` collects one."""
-    if not file_path.name.lower().endswith((".drill.yaml", ".drill.yml")):
-        return None
-
-    start = parent.config.invocation_params.dir
-    paths = (path for path in (file_path, *file_path.parents) if not start.is_relative_to(path))
-    if not any(map(parent.session.isinitpath, paths)):
-        return None
-
-    from pytest_k8sha.drills.plugin.drill_items import DrillFile
-
-    return DrillFile.from_parent(parent, path=file_path)
 
 
 @pytest.hookimpl(tryfirst=True)

@@ -8,9 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
-
-from pytest_k8sha.plugin import whatif_options
+from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     import pytest
@@ -18,7 +16,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.model import Impact
     from pytest_k8sha.models.tenants.resource_usage.prices import Prices
     from pytest_k8sha.models.tenants.resource_usage.usage import Thresholds
-    from pytest_k8sha.whatif.selection import WhatIf
 
 MARKERS = (
     (
@@ -185,7 +182,16 @@ def add_options(parser: pytest.Parser) -> None:
         "FAULT",
         "run each selected test with this fault on a call, such as 'api -> db hang', instead of a search; repeatable",
     )
-    whatif_options.add_options(group)
+    add_repeatable(
+        "--k8sha-standby",
+        "STANDBY[=PRIMARY]",
+        "this cluster takes over the workloads of the other one if that is lost; repeatable",
+    )
+    add_repeatable(
+        "--k8sha-check-registry",
+        "HOST",
+        "ask this registry whether the running images still exist; `all` asks every registry; repeatable",
+    )
     group.addoption(
         "--k8sha-chart-cases",
         metavar="FILE",
@@ -321,7 +327,8 @@ class Options:
     teams: tuple[str, ...] = ()
     namespaces: tuple[str, ...] = ()
     team_labels: tuple[str, ...] = ()
-    whatif: WhatIf | None = None
+    whatif: Any = None
+    """What to rehearse on a copy; None unless an option such as ``--k8sha-whatif`` asks for that."""
     check_registry: tuple[str, ...] = ()
 
     @property
@@ -354,7 +361,7 @@ class Options:
         from pytest_k8sha.checks.availability.control_plane.control_plane_thresholds import (
             read as read_goals,
         )
-        from pytest_k8sha.whatif.selection import registries
+        from pytest_k8sha.core.network.registry_hosts import registries
 
         option = config.option
         clusters, fleet = _clusters_or_fleet(config)
@@ -385,7 +392,7 @@ class Options:
             federation=_file(config, "k8sha_federation"),
             monitoring=_file(config, "k8sha_monitoring"),
             failover=_file(config, "k8sha_failover"),
-            whatif=whatif_options.read(config),
+            whatif=config.hook.pytest_k8sha_whatif(config=config),
             check_registry=registries(option.k8sha_check_registry),
         )
 

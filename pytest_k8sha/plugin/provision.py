@@ -260,10 +260,7 @@ def _set_up_cluster(session: Session, opened: Fleet, name: str) -> Readiness:
             if twin_checks.is_twin_context(cluster):
                 ready.facts[twin_checks.IS_TWIN] = True
 
-        if session.options.whatif:
-            from pytest_k8sha.plugin.recording import dependencies
-
-            ready.notes += dependencies.record_declared(session, cluster, ready.facts)
+        session.config.hook.pytest_k8sha_cluster_ready(cluster=cluster, ready=ready)
     except K8shaError as error:
         ready.problem = f"cluster {name} {step}: {error}"
         ready.facts["problem"] = ready.problem

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from pytest_k8sha.core.errors import K8shaError
-from pytest_k8sha.core.runtime.pytest_command import TERMINAL_PLUGIN
+from pytest_k8sha.core.runtime.pytest_command import RESULTS_PLUGIN, TERMINAL_PLUGIN
 from pytest_k8sha.plugin.collection.selection import Selection
 from pytest_k8sha.plugin.collection.suite_files import FileOrder
 from pytest_k8sha.plugin.collection.twin_checks import TwinChecks
@@ -24,7 +24,6 @@ from pytest_k8sha.plugin.output.waits import Waits
 from pytest_k8sha.plugin.searches.fault_search import FaultSearch
 from pytest_k8sha.plugin.searches.invariants import InvariantCheck
 from pytest_k8sha.plugin.verdicts import Verdicts
-from pytest_k8sha.whatif.plugin.dry_run_checks import DryRunChecks
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
@@ -46,12 +45,7 @@ def register(session: Session) -> None:
     manager.register(InvariantCheck(), "k8sha-invariants")
     manager.register(ChaosMarker(session), "k8sha-chaos-marker")
     _connect_clusters_to_tests(session)
-    if session.options.whatif or session.config.option.k8sha_rehearse_patches:
-        from pytest_k8sha.whatif.plugin.copy_lifecycle import CopyLifecycle
-
-        manager.register(CopyLifecycle(session), "k8sha-copies")
-    if session.options.whatif and not session.options.whatif.change:
-        manager.register(DryRunChecks(session), "k8sha-dry-run-checks")
+    session.config.hook.pytest_k8sha_activate(session=session)
 
     if session.role == "worker":
         from pytest_k8sha.plugin.parallel.cluster_locks import ClusterLocks
@@ -64,7 +58,7 @@ def register(session: Session) -> None:
     from pytest_k8sha.plugin.recording.results import Results
 
     results = Results(session)
-    manager.register(results, "k8sha-results")
+    manager.register(results, RESULTS_PLUGIN)
     manager.register(Terminal(session, results), TERMINAL_PLUGIN)
     manager.register(Waits(session), "k8sha-waits")
     manager.register(End(session, results), "k8sha-end")
@@ -109,24 +103,16 @@ class End:
         self.results = results
         self.done = False
         self.interrupted = False
-        self._only_patches_remain = False
-        """Whether all tests have run. An interruption then leaves no check out of the record."""
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtestloop(self) -> Generator[None, object, object]:
         """Shows an invalid option as a usage error. Within a test, only `pytest.exit` can end the run."""
         try:
-            result = yield
+            return (yield)
         except pytest.exit.Exception as error:
             if error.returncode == pytest.ExitCode.USAGE_ERROR:
                 raise pytest.UsageError(error.msg) from error
             raise
-
-        # Here, unlike in the teardown, Ctrl-C still works.
-        if self.session.config.option.k8sha_rehearse_patches:
-            self._only_patches_remain = True
-            self.results.rehearse_patches()
-        return result
 
     # tryfirst, here and below: other hooks write to the terminal, and fail if it is gone.
     @pytest.hookimpl(tryfirst=True)
@@ -162,7 +148,7 @@ class End:
             pytest.ExitCode.INTERNAL_ERROR,
         }
         self.interrupted = cut_short and not self.results.without_cluster
-        if self._only_patches_remain and status == pytest.ExitCode.INTERRUPTED:
+        if self.results.has_all_results and status == pytest.ExitCode.INTERRUPTED:
             self.interrupted = False
 
         from pytest_k8sha.plugin import provision

@@ -35,7 +35,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.models.tenants.tenant import Tenant
     from pytest_k8sha.plugin.output.progress import Progress
     from pytest_k8sha.plugin.readiness import Readiness
-    from pytest_k8sha.whatif.copies import Copies
 
 KEY = pytest.StashKey["Session"]()
 
@@ -299,22 +298,6 @@ class Session:
             for cluster in fleet.values():
                 self.attach(cluster)
         return fleet
-
-    @cached_property
-    def copies(self) -> Copies:
-        """The copies on which losses and patches are rehearsed. `pytest_k8sha.whatif.plugin.copy_lifecycle` closes
-        them."""
-        from pytest_k8sha.whatif.copies import Copies
-
-        # Under xdist, only the controller has the record, and so it rehearses the patches.
-        with_patches = self.config.option.k8sha_rehearse_patches and self.role != "worker"
-        return Copies(self._install_control_plane, with_patches=with_patches)
-
-    def _install_control_plane(self, cluster: Cluster) -> None:
-        from pytest_k8sha.clusters.providers.twin import installation
-
-        with self.progress.during("installing the control plane for the copy"):
-            installation.install(cluster.client.get("/version")["gitVersion"], self.progress)
 
     @cached_property
     def _redactor(self) -> Redactor:

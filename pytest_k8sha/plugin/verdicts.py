@@ -51,7 +51,6 @@ from pytest_k8sha.plugin.output.junit import INTERRUPTED
 from pytest_k8sha.plugin.output.masking import mask_report, mask_result
 from pytest_k8sha.plugin.recording import purposes, stored_findings, teams, unread_resources
 from pytest_k8sha.plugin.unusable_clusters import ATTRIBUTE, Unusable, require_usable
-from pytest_k8sha.whatif.plugin import dry_run_checks
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
@@ -95,8 +94,7 @@ class Verdicts:
     def _connect(self, case: Case) -> None:
         """Reaches the test's clusters. Raises if they do not meet its requirements."""
         session = self.session
-        dry_run_checks.require_copy_at_night(session, case)
-        case.uses_copy = dry_run_checks.uses_copy(session, case)
+        case.uses_copy = bool(session.config.hook.pytest_k8sha_uses_copy(case=case))
         needs = replace(case.needs, impact=Impact.OBSERVE) if case.uses_copy else case.needs
 
         skip_reason = unfit_for(session, needs)

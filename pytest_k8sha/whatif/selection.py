@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
@@ -129,13 +127,3 @@ def _load(path: Path | None, *, allow_empty: bool) -> list[Object]:
     from pytest_k8sha.whatif.change import manifests
 
     return manifests.load(path, allow_empty=allow_empty)
-
-
-def registries(hosts: Sequence[str]) -> tuple[str, ...]:
-    """Validates the values of ``--check-registry``. The error omits the value, since a URL can hold a password."""
-    if not all(re.fullmatch(r"([\w.-]+|\[[0-9a-fA-F:]+\])(:\d+)?", host) for host in hosts):
-        raise UsageError(
-            "a registry is specified as HOST or HOST:PORT, without a scheme, user or path",
-            remedy="write it as in the names of the images, such as registry.example.com, or write `all`",
-        )
-    return tuple(hosts)

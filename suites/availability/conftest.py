@@ -248,4 +248,6 @@ def whatif(_k8sha: Session, cluster: Cluster) -> WhatIf:
 
 @pytest.fixture(scope="session")
 def _copy_binaries(_k8sha: Session, cluster: Cluster, whatif: WhatIf) -> None:  # noqa: ARG001 - it opts in
-    _k8sha.copies.install(cluster)
+    from pytest_k8sha.whatif.plugin.copy_lifecycle import copies_of
+
+    copies_of(_k8sha).install(cluster)

@@ -64,7 +64,13 @@ def test_nothing_heavy_is_imported(tmp_path: Path, args: tuple[str, ...]) -> Non
             ".plugin.fixtures",
             ".plugin.hookspecs",
             ".plugin.options",
-            ".plugin.whatif_options",
+            ".plugin.tool_hookspecs",
+            ".whatif",
+            ".whatif.plugin",
+            ".whatif.plugin.hooks",
+            ".drills",
+            ".drills.plugin",
+            ".drills.plugin.hooks",
             *(xdist if args else ()),
         }
         assert own <= {f"pytest_k8sha{name}" for name in public}

@@ -14,6 +14,8 @@ from pytest_k8sha.core.settings import bundled
 
 PLUGIN = "pytest_k8sha.plugin"
 
+RESULTS_PLUGIN = "k8sha-results"
+"""Writes the record."""
 TERMINAL_PLUGIN = "k8sha-terminal"
 """Prints the summary of verdicts."""
 REPORT_PLUGIN = "k8sha-report"

@@ -6,7 +6,6 @@ import json
 import platform
 from collections import Counter
 from collections.abc import Mapping
-from functools import partial
 from itertools import compress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -19,7 +18,6 @@ from pytest_k8sha.core.catalogue.system_checks import omitted
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.core.runtime import checks_done
 from pytest_k8sha.core.runtime.pytest_command import REPORT_PLUGIN
 from pytest_k8sha.core.safety.hash_chain import Busy, Record, damage_warning, files, salt
 from pytest_k8sha.plugin.output.failure_text import Body
@@ -54,6 +52,8 @@ class Results:
         """The number of pytest failures that have no matching result in the record."""
         self.without_cluster = False
         """Whether the run ended before any test, since none of its clusters could be used."""
+        self.has_all_results = False
+        """Whether a tool goes on after the last test. An interruption then leaves no check out of the record."""
         self.problem = ""
         """Why the record or the report could not be written."""
         self.report: Path | None = None
@@ -147,7 +147,7 @@ class Results:
         if "recovery points" in (result.get("tables") or ()):
             self._earlier_restores.add_to(result, self._uids.get(result["cluster"], ""))
 
-        self._write("result", result)
+        self.write("result", result)
         self.session.config.hook.pytest_k8sha_result(config=self.session.config, result=result)
 
     @cached_property
@@ -190,56 +190,28 @@ class Results:
         """Whether there were tests, and none of them could be evaluated."""
         return bool(self.results) and not self._ran
 
-    def rehearse_patches(self) -> None:
-        """Rehearses the patches for the problems of this run on copies, and records the outcome."""
-        if not self._record or not self.session.begun or self.problem:
-            return
+    @property
+    def intact_record(self) -> Path | None:
+        """The record, while it is open and lacks no line."""
+        if self._record and self.session.begun and not self.problem:
+            return self._record.path
+        return None
 
-        clusters = self._rehearsed_clusters()
-        if not clusters:
-            return
-
-        self._write_dependencies()  # they rank the problems
-        self._announce_checks_done()
-
-        from pytest_k8sha.whatif.plugin import (
-            patch_rehearsal,  # only here, so that the list does not wait
-        )
-
-        write = partial(self._write, "patches")
-        patch_rehearsal.rehearse(self.session, self._record.path, clusters, write)
-
-    def _rehearsed_clusters(self) -> list[str]:
-        """Returns the clusters whose losses were rehearsed, and of which a copy can therefore be made."""
-        names = [
-            result["cluster"]
-            for result in self.results
-            if result["check"].startswith("AVL-WIF-")
-            and "whatif scenarios" in (result.get("tables") or ())
-        ]
-        # The copy of the last one still runs.
-        return list(dict.fromkeys(reversed(names)))
-
-    def _announce_checks_done(self) -> None:
-        """Lets `k8sha check` print its list from the record, unless that still lacks something that the list says."""
-        if not checks_done.has_listener() or self.unusable or self.session.leftovers:
-            return
-
+    def write_notes(self) -> None:
+        """Writes the notes that exist so far. `end` writes the others."""
         self._collect_notes()
         self._write_notes()
-        self.session.progress.close_view()
-        checks_done.announce()
 
-    def _write_dependencies(self) -> None:
+    def write_dependencies(self) -> None:
         """Moves the dependency maps that the run's processes saved into the record, so that each is written once."""
         for path in sorted(self.session.folder.path.glob("dependencies-*.json")):
-            self._write("dependencies", json.loads(path.read_text()))
+            self.write("dependencies", json.loads(path.read_text()))
             path.unlink()
 
     def before_end(self) -> None:
         """Collects edges, notes, and the facts of clusters without results, before the run's folder is deleted."""
         self._unread = unread_resources.collect(self.session)
-        self._write_dependencies()
+        self.write_dependencies()
         self._collect_notes()
         for path in sorted(self.session.folder.path.glob("ready-*.json")):
             name = path.stem.removeprefix("ready-")
@@ -259,7 +231,7 @@ class Results:
     def _write_notes(self) -> None:
         """Writes the notes that the record does not have yet."""
         for text in self.session.notes[self._written_notes :]:
-            self._write("note", {"text": text})
+            self.write("note", {"text": text})
         self._written_notes = len(self.session.notes)
 
     def end(self, status: int, *, interrupted: bool) -> None:
@@ -287,9 +259,9 @@ class Results:
 
     def _write_last_lines(self, status: int, *, interrupted: bool) -> None:
         for name, facts in self.unusable.items():
-            self._write("cluster", {"name": name, **facts})
+            self.write("cluster", {"name": name, **facts})
         for item in self.session.leftovers:
-            self._write("teardown", item)
+            self.write("teardown", item)
         self._write_notes()
 
         if self.problem:  # a record with a missing line must not look complete
@@ -305,7 +277,7 @@ class Results:
         }
         if self._unread:
             end["unread"] = self._unread
-        self._write("run.end", end)
+        self.write("run.end", end)
 
     def _write_report(self, record: Path, report: Path | None) -> None:
         """Reads the record for the terminal summary, and writes the HTML report if it has a path."""
@@ -374,9 +346,9 @@ class Results:
         if facts:
             self._described.add(name)
             self._uids[name] = facts.get("source_uid") or facts["uid"]
-            self._write("cluster", facts)
+            self.write("cluster", facts)
 
-    def _write(self, kind: str, data: dict[str, Any]) -> None:
+    def write(self, kind: str, data: dict[str, Any]) -> None:
         """Appends a line to the record. A write error is reported, not raised."""
         record = self._open()
         if record is not None:

@@ -1,4 +1,4 @@
-"""Starts the copy of each cluster, and rehearses the patches of its problems there.
+"""Attaches the rehearsals to pytest: starts the copy of each cluster, and rehearses the patches of its problems there.
 
-Start with `copy_lifecycle`.
+Start with `hooks`, which pytest loads.
 """

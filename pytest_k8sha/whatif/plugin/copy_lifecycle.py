@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 import pytest
@@ -11,6 +12,7 @@ from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.runtime.unexpected_errors import describe_unexpected
 from pytest_k8sha.plugin.collection.bundled_suites import runs_only_suites, runs_whole_suite
 from pytest_k8sha.plugin.item_state import case_of
+from pytest_k8sha.whatif.copies import Copies
 from pytest_k8sha.whatif.selection import (
     DEFAULT_REHEARSALS,
     DRY_RUN_CHECKS,
@@ -25,14 +27,33 @@ if TYPE_CHECKING:
 _SELECTED_SCENARIOS = "AVL-WIF-004"
 _READ_ALL_KINDS = ("AVL-RUN-002", "AVL-RUN-003", STANDBY_REHEARSAL)
 """These reuse the lists of the copy, so they run after it has read them."""
+_COPIES = pytest.StashKey[Copies]()
+
+
+def copies_of(session: Session) -> Copies:
+    """Returns the copies on which this process rehearses losses and patches. `CopyLifecycle` closes them."""
+    stash = session.config.stash
+    if _COPIES not in stash:
+        with_patches = session.config.option.k8sha_rehearse_patches and session.role != "worker"
+        install = partial(_install_control_plane, session)
+        stash[_COPIES] = Copies(install, with_patches=with_patches)
+    return stash[_COPIES]
+
+
+def _install_control_plane(session: Session, cluster: Cluster) -> None:
+    from pytest_k8sha.clusters.providers.twin import installation
+
+    with session.progress.during("installing the control plane for the copy"):
+        installation.install(cluster.client.get("/version")["gitVersion"], session.progress)
 
 
 class CopyLifecycle:
-    """The hooks of a run that asks for rehearsals. `Session.copies` holds the copies."""
+    """The hooks of a run that asks for rehearsals."""
 
-    def __init__(self, session: Session) -> None:
+    def __init__(self, session: Session, copies: Copies) -> None:
         self.session = session
-        self._whatif = session.options.whatif or WhatIf()
+        self._copies = copies
+        self._whatif: WhatIf = session.options.whatif or WhatIf()
         self._not_started: set[str] = set()
         """The clusters whose copy may start before its first scenario, and has not."""
         self._due = ""
@@ -96,7 +117,7 @@ class CopyLifecycle:
         cluster.retries.enabled = True
         try:
             if not only_if_settled or _is_settled(cluster):
-                self.session.copies.start(cluster)
+                self._copies.start(cluster)
                 self._started.add(cluster.name)
         finally:
             cluster.retries.enabled = False
@@ -104,7 +125,7 @@ class CopyLifecycle:
 
     # After `Signals` has begun to hold signals, and before `End` removes the run's folder.
     def pytest_sessionfinish(self) -> None:
-        self.session.copies.close()
+        self._copies.close()
 
     def _is_check_of_one_cluster(self) -> bool:
         """Whether the options alone show that the run rehearses losses, on all of one existing cluster."""

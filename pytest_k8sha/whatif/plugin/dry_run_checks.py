@@ -13,8 +13,9 @@ import pytest
 from pytest_k8sha.core.errors import LOG, K8shaError, NotEvaluated
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.reason_code import MissingPrerequisite, ReasonCode
-from pytest_k8sha.plugin.collection.requirements import copy_not_requested, is_nightly
+from pytest_k8sha.plugin.collection.requirements import copy_not_requested
 from pytest_k8sha.plugin.item_state import Case, case_of
+from pytest_k8sha.whatif.plugin.copy_lifecycle import copies_of
 from pytest_k8sha.whatif.selection import DEFAULT_REHEARSALS, DRY_RUN_CHECKS
 
 if TYPE_CHECKING:
@@ -26,25 +27,16 @@ HAS_COPY = pytest.StashKey[bool]()
 """Set on the item of a check that the copy of its cluster can answer."""
 
 
-def uses_copy(session: Session, case: Case) -> bool:
-    """Returns whether a check runs on the copy, because the run or the cluster allows no dry runs."""
-    if HAS_COPY not in case.item.stash or session.unusable(case.cluster):
-        return False
+class NightWithoutCopy:
+    """The hook of a nightly run without ``--whatif``."""
 
-    # Tenants that the run creates, and guest clusters, are not in the copy.
-    declared = session.readiness(case.cluster).tenants
-    if any(tenant["model"] != "existing" for tenant in declared):
-        return False
+    def __init__(self, session: Session) -> None:
+        self.session = session
 
-    cluster = session.cluster(case.cluster)
-    has_tenants = bool(declared) or session.finds_tenants(cluster)
-    return has_tenants and Impact.OBSERVE in (session.options.impact, cluster.ceiling)
-
-
-def require_copy_at_night(session: Session, case: Case) -> None:
-    """Raises `NotEvaluated` for a check that a nightly run, which never writes, would answer with ``--whatif``."""
-    if _bundled_id(case) in DRY_RUN_CHECKS and is_nightly(session) and not session.options.whatif:
-        raise copy_not_requested(session, ReasonCode.NEEDS_WRITE_ACCESS)
+    def pytest_k8sha_uses_copy(self, case: Case) -> None:
+        """Raises `NotEvaluated` for a check that the run, which never writes, would answer on a copy."""
+        if _bundled_id(case) in DRY_RUN_CHECKS:
+            raise copy_not_requested(self.session, ReasonCode.NEEDS_WRITE_ACCESS)
 
 
 class DryRunChecks:
@@ -67,6 +59,21 @@ class DryRunChecks:
         for case in cases:
             if case.cluster in copied and _bundled_id(case) in DRY_RUN_CHECKS:
                 case.item.stash[HAS_COPY] = True
+
+    def pytest_k8sha_uses_copy(self, case: Case) -> bool:
+        """Returns whether a check runs on the copy, because the run or the cluster allows no dry runs."""
+        session = self.session
+        if HAS_COPY not in case.item.stash or session.unusable(case.cluster):
+            return False
+
+        # Tenants that the run creates, and guest clusters, are not in the copy.
+        declared = session.readiness(case.cluster).tenants
+        if any(tenant["model"] != "existing" for tenant in declared):
+            return False
+
+        cluster = session.cluster(case.cluster)
+        has_tenants = bool(declared) or session.finds_tenants(cluster)
+        return has_tenants and Impact.OBSERVE in (session.options.impact, cluster.ceiling)
 
     @pytest.hookimpl(wrapper=True)
     def pytest_pyfunc_call(self, pyfuncitem: pytest.Function) -> Generator[None, object, object]:
@@ -115,9 +122,10 @@ class DryRunChecks:
         if source.name in self._start_errors:
             raise self._start_errors[source.name]
 
+        copies = copies_of(self.session)
         try:
-            self.session.copies.install(source)
-            sweep = self.session.copies.of(source)
+            copies.install(source)
+            sweep = copies.of(source)
             state = sweep.running_copy()
         except K8shaError as error:
             self._start_errors[source.name] = error

@@ -35,6 +35,7 @@ from pytest_k8sha.results import findings
 from pytest_k8sha.results.model import RehearsedPatch
 from pytest_k8sha.results.problems import Problem, problems
 from pytest_k8sha.whatif.change.patches import PatchRehearsal, Trial, places_pods
+from pytest_k8sha.whatif.plugin.copy_lifecycle import copies_of
 from pytest_k8sha.whatif.plugin.patch_verdict import Recheck, describe_effect, judge_patch
 
 if TYPE_CHECKING:
@@ -118,7 +119,7 @@ def _not_rehearsed(patched: list[Problem], reason: str) -> dict[str, RehearsedPa
 def _runner(session: Session, model: ReportModel, name: str) -> Runner:
     """Returns the function that runs one round on the copy of a cluster."""
     cluster = session.cluster(name)
-    rehearsal = PatchRehearsal(cluster, session.copies.rehearsals(cluster))
+    rehearsal = PatchRehearsal(cluster, copies_of(session).rehearsals(cluster))
 
     def run(trials: Sequence[Trial], checks: set[str]) -> Recheck:
         return rehearsal.run(trials, lambda copy: _recheck(session, model, name, copy, checks))

@@ -38,7 +38,9 @@ def _copies(_k8sha: Session) -> Copies | None:
     if options.whatif is None or options.whatif.change:
         return None
     if options.impact is Impact.OBSERVE or _k8sha.config.option.k8sha_rehearse_patches:
-        return _k8sha.copies
+        from pytest_k8sha.whatif.plugin.copy_lifecycle import copies_of
+
+        return copies_of(_k8sha)
     return None
 
 

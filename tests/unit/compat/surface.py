@@ -81,10 +81,12 @@ class Options:
 
     def __init__(self) -> None:
         from pytest_k8sha.plugin.options import add_options
+        from pytest_k8sha.whatif.plugin import hooks as whatif
 
         self.flags: dict[str, dict[str, Any]] = {}
         self.settings: dict[str, dict[str, Any]] = {}
         add_options(self)  # type: ignore[arg-type]
+        whatif.pytest_addoption(self)  # type: ignore[arg-type]
 
     def getgroup(self, *_: str, **__: str) -> Options:
         return self

@@ -36,7 +36,7 @@ def session_of(*, suite="availability", keyword="", providers=("context",), impa
 def starts_copy(monkeypatch):
     def collect(session, *, is_settled=True):
         monkeypatch.setattr(copy_lifecycle, "_is_settled", lambda _: is_settled)
-        copy_lifecycle.CopyLifecycle(session).pytest_collection()
+        copy_lifecycle.CopyLifecycle(session, session.copies).pytest_collection()
         return session.copies.start.called
 
     return collect

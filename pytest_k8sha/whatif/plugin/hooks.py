@@ -1,4 +1,4 @@
-"""Declares and reads the options of rehearsals on a copy of a cluster."""
+"""The pytest plugin of the rehearsals. Every pytest run imports this module, so it imports almost nothing."""
 
 from __future__ import annotations
 
@@ -7,10 +7,12 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     import pytest
 
+    from pytest_k8sha.plugin.session import Session
     from pytest_k8sha.whatif.selection import WhatIf
 
 
-def add_options(group: pytest.OptionGroup) -> None:
+def pytest_addoption(parser: pytest.Parser) -> None:
+    group = parser.getgroup("k8sha")
     group.addoption(
         "--k8sha-whatif",
         action="store_true",
@@ -55,20 +57,9 @@ def add_options(group: pytest.OptionGroup) -> None:
         metavar="RUN",
         help="the record of a fault search, or its folder, which says which calls are optional; repeatable",
     )
-    group.addoption(
-        "--k8sha-standby",
-        action="append",
-        default=[],
-        metavar="STANDBY[=PRIMARY]",
-        help="this cluster takes over the workloads of the other one if that is lost; repeatable",
-    )
-    text = "ask this registry whether the running images still exist; `all` asks every registry; repeatable"
-    group.addoption(
-        "--k8sha-check-registry", action="append", default=[], metavar="HOST", help=text
-    )
 
 
-def read(config: pytest.Config) -> WhatIf | None:
+def pytest_k8sha_whatif(config: pytest.Config) -> WhatIf | None:
     """Returns what to rehearse, or None if no option asks for a rehearsal. Raises `K8shaError`."""
     from pytest_k8sha.whatif.selection import WhatIf
 
@@ -91,3 +82,38 @@ def read(config: pytest.Config) -> WhatIf | None:
     if option.k8sha_whatif or selection != WhatIf():
         return selection
     return None
+
+
+def pytest_k8sha_activate(session: Session) -> None:
+    """Registers the hooks that the options of this run need."""
+    from pytest_k8sha.plugin.collection.requirements import is_nightly
+
+    manager = session.config.pluginmanager
+    whatif: WhatIf | None = session.options.whatif
+    with_patches = session.config.option.k8sha_rehearse_patches
+
+    if whatif or with_patches:
+        from pytest_k8sha.whatif.plugin.copy_lifecycle import CopyLifecycle, copies_of
+
+        manager.register(CopyLifecycle(session, copies_of(session)), "k8sha-copies")
+
+    # Under xdist, only the controller has the record, and so it rehearses the patches.
+    if with_patches and session.role != "worker":
+        from pytest_k8sha.whatif.plugin.patch_phase import PatchPhase
+
+        manager.register(PatchPhase(session), "k8sha-patches")
+
+    if whatif:
+        from pytest_k8sha.whatif.plugin.dependency_map import DeclaredDependencies
+
+        manager.register(DeclaredDependencies(session, whatif), "k8sha-declared-dependencies")
+
+    if whatif and not whatif.change:
+        from pytest_k8sha.whatif.plugin.dry_run_checks import DryRunChecks
+
+        manager.register(DryRunChecks(session), "k8sha-dry-run-checks")
+
+    if not whatif and is_nightly(session):
+        from pytest_k8sha.whatif.plugin.dry_run_checks import NightWithoutCopy
+
+        manager.register(NightWithoutCopy(session), "k8sha-night-without-copy")
