@@ -38,7 +38,7 @@ def category(result: Result) -> Category:
 
     if threshold.is_open(result):  # a permission was missing
         return Category.BLOCKED
-    if result.reason_code is None:  # an earlier release wrote the record
+    if result.reason_code is None:
         return Category.UNKNOWN
     if result.reason_code in {ReasonCode.OTHER, ReasonCode.FINDINGS}:
         return Category.NOT_APPLICABLE

@@ -104,7 +104,7 @@ class Finding(Conclusion):
 
     A finding without a code is identified by ``cause``, or else by its message, ignoring pod names, dates and measured
     values. When you add a code, keep the message unchanged while exceptions without that code exist. For a bundled
-    check, also add the message to ``pytest_k8sha/results/legacy_findings.toml``.
+    check, also add the message to ``pytest_k8sha/core/upgrade/finding_texts.toml``.
     """
 
     subject: str

@@ -10,18 +10,13 @@ from typing import TYPE_CHECKING, Literal
 from pydantic import AnyUrl, Field
 
 from pytest_k8sha.core.plan_file import PlanModel
+from pytest_k8sha.core.upgrade import mappings
 from pytest_k8sha.core.yaml_io import models
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.continuity.drill_record import DrillResult
 
 BUNDLED = Path(__file__).with_name("controls.yaml")
-
-_EARLIER_ORIGIN = (
-    "The mapping that ships with pytest-k8sha is model-labelled, from general knowledge of the sources. "
-    "It was not compared with their text."
-)
-"""The ``origin`` in copies of the bundled mapping of earlier releases."""
 
 StepKind = Literal[
     "experiment",
@@ -89,9 +84,12 @@ class ControlMapping(PlanModel):
 def load(path: Path | None = None) -> ControlMapping:
     """Reads a mapping file, by default the bundled one. Raises `FileProblems`."""
     mapping = models.load(path or BUNDLED, ControlMapping, further=_mistakes)
+    if not (path and mapping.confirmed_by):
+        return mapping
 
     # The bundled text warns that no person has reviewed the mapping, which a confirmation makes untrue.
-    if path and mapping.confirmed_by and mapping.origin in {load().origin, _EARLIER_ORIGIN}:
+    unreviewed = load().origin
+    if mappings.origin(mapping.origin, unreviewed) == unreviewed:
         origin = "The confirmed mapping is based on the proposal that ships with pytest-k8sha."
         return mapping.model_copy(update={"origin": origin})
     return mapping

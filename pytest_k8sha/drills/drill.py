@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha import __version__
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.safety.redact import Redactor
+from pytest_k8sha.core.upgrade import node_ids
 from pytest_k8sha.core.yaml_io.encoding import decoded
 from pytest_k8sha.drills import command_masks
 from pytest_k8sha.drills.continuity import drill_record
@@ -88,6 +89,12 @@ class Drill:
         if (self.fails_over or self.spec.standby) and self.spec.standby != "excluded":
             return step
         return None
+
+    def node_id(self, reference: str) -> str:
+        """Returns what pytest runs for a reference of a verify step: the id of a check, or a node id."""
+        if reference in self.check_nodes:
+            return self.check_nodes[reference]
+        return node_ids.current_argument(reference, self.path.parent)
 
     def cluster_name(self, name: str) -> str:
         """Returns ``name``, or the drill's only cluster if ``name`` is empty."""

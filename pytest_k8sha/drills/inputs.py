@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.verbs.sources import CHART
-from pytest_k8sha.core import clock, plan_file, renamed_tests
+from pytest_k8sha.core import clock, plan_file
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.yaml_io import SUFFIXES
 from pytest_k8sha.drills import digests
@@ -120,6 +120,9 @@ def _of_drill(drill: Drill) -> _Files:
         yield from _of_cluster(order, folder)
     for _, step in walk(spec):
         yield from _of_step(step, folder)
+        for reference in step.verify or ():
+            if reference not in drill.check_nodes:
+                yield from _of_tests(folder / drill.node_id(reference).partition("::")[0])
 
 
 def _of_secret_reference(reference: str, folder: Path) -> _Files:
@@ -192,13 +195,10 @@ def _of_step(step: DrillStep, folder: Path) -> _Files:
 
     for _, backup in plan_file.paths(step.restore):
         yield from _below(folder / backup, _BACKUP)
-    for reference in step.verify or ():
-        file = folder / reference.partition("::")[0]
-        yield from _of_tests(renamed_tests.current_path(file))
 
 
 def _of_tests(path: Path) -> _Files:
-    """Yields the Python files at a path, and the conftest.py next to it. The id of a check has none."""
+    """Yields the Python files at a path, and the conftest.py next to it."""
     if not exists(path):
         return
 

@@ -104,7 +104,7 @@ class DrillReport:
     def __init__(self, drill: DrillResult) -> None:
         self.drill = drill
         self.model = merge(drill.records)
-        self.timeline = list(enumerate(_with_one_recovery_time(drill), start=1))
+        self.timeline = list(enumerate(drill.timeline, start=1))
         self.fault = next((event for _, event in self.timeline if event.kind == "fault"), None)
         recorded = {event.kind for _, event in self.timeline}
         expected = ("alarm", "decision") if drill.plan.is_discussion else MILESTONES
@@ -401,15 +401,6 @@ class DrillReport:
                 is_nested = isinstance(value, dict | list)
                 parts.append(f"{key} ({text})" if is_nested else f"{key}: {text}")
         return ", ".join(parts)
-
-
-def _with_one_recovery_time(drill: DrillResult) -> list[Event]:
-    """Returns the timeline. Earlier releases stated a recovery time for an outage that only the drill had ended."""
-    outdated = [event for event in drill.back_after_removal if event.after_removal is None]
-    update = {"text": drill_record.AFTER_REMOVAL}
-    return [
-        event.model_copy(update=update) if event in outdated else event for event in drill.timeline
-    ]
 
 
 def _lines(text: str, columns: int) -> int:

@@ -134,7 +134,7 @@ class Runner:
         recorder.event("resumed", f"the drill was killed and rolled back; {kept}")
 
         recorded = recorder.result.plan.inputs
-        if recorded is not None:  # an earlier release did not list the files
+        if recorded is not None:  # without a list, it is unknown what changed
             paths = inputs.changed(recorded, self._inputs)
             _record_changed_files(recorder, paths, "before the drill was resumed")
 

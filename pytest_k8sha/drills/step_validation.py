@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.verbs import conditions, sources
-from pytest_k8sha.core import renamed_tests
 from pytest_k8sha.core.catalogue.check_index import installed_checks
 from pytest_k8sha.core.catalogue.declaration import ID_PATTERN, SUITES
 from pytest_k8sha.core.catalogue.system_checks import bundled_nodes
@@ -357,10 +356,7 @@ class StepValidation:
         """Validates one reference of a verify step: the id of a check, or a pytest node id."""
         if not ID_PATTERN.fullmatch(reference):
             # A node id, such as tests/test_shop.py::test_order[eu].
-            current = renamed_tests.current_argument(
-                reference, self.drill.path.parent, bundled("suites")
-            )
-            file, *names = current.partition("[")[0].split("::")
+            file, *names = self.drill.node_id(reference).partition("[")[0].split("::")
             path = self._file(file)
             if names and not (path.is_file() and names[-1] in path.read_text(errors="replace")):
                 raise UsageError(f"{file} has no such test", value=names[-1])

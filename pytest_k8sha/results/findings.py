@@ -15,12 +15,14 @@ from functools import lru_cache
 from hashlib import sha256
 from typing import Any
 
+from pytest_k8sha.core import text_subjects
 from pytest_k8sha.core.finding import Location, RootCause
 from pytest_k8sha.core.fix import Fix  # noqa: TC001 - pydantic reads the annotation
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef, Verdict
+from pytest_k8sha.core.upgrade import finding_objects, finding_texts
 from pytest_k8sha.core.verdicts.judge import CONTROL
-from pytest_k8sha.results import connections, copies, legacy_findings, searches
+from pytest_k8sha.results import connections, copies, searches
 from pytest_k8sha.results.merge import recorded_result
 from pytest_k8sha.results.model import Finding, ReportModel, Result
 from pytest_k8sha.results.ownership.owners import namespace_of
@@ -99,7 +101,7 @@ class Offender:
     def __post_init__(self) -> None:
         """Completes a finding without an object, whether it comes from a record or a baseline."""
         if self.object is None and self.name:
-            ref, related, symptom_of = legacy_findings.fields(
+            ref, related, symptom_of = finding_objects.fields(
                 self.name, self.code, self.seen, self.remedy
             )
             # The class is frozen, so the fields cannot be assigned.
@@ -119,7 +121,7 @@ class Offender:
 
     @property
     def namespaced_object(self) -> ObjectRef | None:
-        return legacy_findings.namespaced_object(self.object, self.name)
+        return text_subjects.namespaced_object(self.object, self.name)
 
     @property
     def subject_with_sources(self) -> str:
@@ -302,7 +304,7 @@ def match(current: Iterable[Offender], earlier: Iterable[Offender]) -> dict[str,
     """Maps the id of each recurring finding to the earlier findings that it matches, oldest first.
 
     Findings match by id. An earlier finding without a code matches one with a code for the same check, cluster and
-    object if it has the same cause (see `legacy_findings`). If its cause is unknown, it matches one finding of that
+    object if it has the same cause (see `finding_texts`). If its cause is unknown, it matches one finding of that
     object which matches nothing else. A finding also matches the earlier ones that cover it (see `narrowing`).
     """
     current = list(current)
@@ -338,7 +340,7 @@ def _uncoded_by_name(earlier: Iterable[Offender]) -> dict[tuple[str, str, str], 
     uncoded: dict[tuple[str, str, str], list[Offender]] = {}
     for old in earlier:
         if not old.code:
-            for name in legacy_findings.names(old.name):
+            for name in finding_texts.names(old.name):
                 uncoded.setdefault((old.check, old.cluster, name), []).append(old)
     return uncoded
 
@@ -352,7 +354,7 @@ def _match_unknown_causes(
         if id_ in matches:
             continue
         for old in candidates:
-            if old.id not in matched and not legacy_findings.is_known(old.name, old.cause):
+            if old.id not in matched and not finding_texts.is_known(old.name, old.cause):
                 matches[id_] = [old]
                 matched.add(old.id)
                 break
@@ -402,7 +404,7 @@ def _same_cause(old: Offender, new: Offender, names: list[str]) -> bool:
     """
     if old.name in names and old.cause == new.cause:
         return True
-    return legacy_findings.has_code(old.name, old.cause, new.code)
+    return finding_texts.has_code(old.name, old.cause, new.code)
 
 
 class History:

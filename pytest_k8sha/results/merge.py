@@ -9,7 +9,6 @@ of systems that are not on their cluster are set aside.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
 from datetime import UTC, datetime
 from pathlib import Path
@@ -21,6 +20,7 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.runtime import garbage_collection
 from pytest_k8sha.core.safety.hash_chain import KINDS, Line, Reader, RecordFile
+from pytest_k8sha.core.upgrade import records as upgrade
 from pytest_k8sha.results import copies, searches
 from pytest_k8sha.results.failed_drills import FailedDrills
 from pytest_k8sha.results.fields import Else, Words, moment, read, reader
@@ -41,7 +41,6 @@ _PATCHES = reader(Annotated[dict[str, Annotated[RehearsedPatch, Else()]], Else({
 _UNREAD = reader(Annotated[dict[str, dict[str, str]], Else({})])
 _text = reader(Words)
 _EARLIEST = datetime.min.replace(tzinfo=UTC)
-_NAMESPACE_OPTION = re.compile(r"--k8sha-namespace[= ](\S+)")
 
 Entry = tuple[datetime, int, str, Result]
 """A result with its sort key: its start time, and the number and hash of its line."""
@@ -128,11 +127,8 @@ class _Merger:
 
     def _start(self, line: Line) -> RunView:
         """Begins a run, at its ``run.start`` or at the first line of a record that lacks one."""
-        data = line["data"] if line["kind"] == "run.start" else {}
+        data = upgrade.run_start(line["data"]) if line["kind"] == "run.start" else {}
         run = read(RunView, {**data, "id": data.get("run") or "unknown", "started": line["time"]})
-        if not run.namespaces:  # records of earlier releases have them only in the command line
-            run.namespaces = tuple(_NAMESPACE_OPTION.findall(" ".join(run.argv)))
-
         run.crashed = True  # until its end is read
         self.runs.append(run)
         return run
@@ -292,7 +288,7 @@ class _Merger:
         if cluster.results or not cluster.facts:
             return []
 
-        # Earlier releases did not record that. A cluster without results was started for the tests of its fleet.
+        # No result names its clusters. A cluster without results was started for the tests of its fleet.
         runs = {run.id for run in self.runs if cluster.name in run.clusters}
         return [result for result in unassigned if result.run in runs]
 
@@ -332,9 +328,9 @@ def _effective_result(entries: list[Entry]) -> Result:
 
 def recorded_result(data: dict[str, Any], time: str, run: str) -> Result:
     """Builds a result from the data of a line that was written at ``time``."""
-    result = read(Result, {**data, "run": run})
+    result = read(Result, {**upgrade.result(data), "run": run})
     result.title = result.title or result.name
     result.on_copy |= result.check.startswith(copies.REHEARSALS)
     result.started = result.started or time
-    searches.complete(result)
+    searches.rate(result)
     return result

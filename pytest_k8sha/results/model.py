@@ -16,7 +16,6 @@ from functools import cache, cached_property
 from itertools import islice
 from typing import TYPE_CHECKING, Annotated, Any
 
-from pytest_k8sha.core import renamed_tests
 from pytest_k8sha.core.catalogue.declaration import Cause  # noqa: TC001 - `fields.read` evaluates the annotation
 from pytest_k8sha.core.errors import LOG
 from pytest_k8sha.core.finding import Finding as RuleFinding
@@ -223,11 +222,16 @@ class Result:
     causes: Annotated[tuple[Cause, ...], Else(())] = ()
     """What the check declares, if it is a user's own."""
     reason_code: Annotated[ReasonCode | None, Else(None)] = field(default=None, kw_only=True)
-    """None if the result passed or failed, and in the records of earlier releases."""
+    """None if the result passed or failed, or if the record does not say."""
     unread: Annotated[dict[str, str] | None, Else(None)] = field(default=None, kw_only=True)
     """The resources that its run could not list on its cluster, with the reason. None if the record does not say."""
     clusters: Texts = field(default=(), kw_only=True)
-    """The clusters of a test that uses the whole fleet. Empty in the records of earlier releases."""
+    """The clusters of a test that uses the whole fleet. Empty if the record does not say."""
+    current_nodeid: Words = field(default="", kw_only=True)
+    """The node id that its test has today. Results of different runs are matched by it."""
+
+    def __post_init__(self) -> None:
+        self.current_nodeid = self.current_nodeid or self.nodeid
 
     @property
     def selection(self) -> Selection:
@@ -240,11 +244,6 @@ class Result:
     def name(self) -> str:
         """The check's id, or the node id of an ordinary test."""
         return self.check or self.nodeid
-
-    @property
-    def current_nodeid(self) -> str:
-        """The node id that its test has in this release. Results of different runs are matched by it."""
-        return renamed_tests.current_node_id(self.check, self.nodeid)
 
     def with_verdict(self, verdict: Verdict) -> list[Finding]:
         """Returns the findings of one verdict."""

@@ -36,6 +36,8 @@ class RunView:
     """The values of ``--namespace``."""
     teams: Texts = ()
     """The values of ``--team``."""
+    selected_tests: Texts = ()
+    """The names of the tests that ``argv`` selects by node id, as they are called today."""
 
     @property
     def selected_by_id(self) -> bool:

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import NamedTuple, Protocol
 
-from pytest_k8sha.core.model import ObjectRef, Verdict
-from pytest_k8sha.results import legacy_findings
-from pytest_k8sha.results.model import Finding, Result, severity_rank
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.results.model import Result, severity_rank
 
 TABLE = "dependencies"
 """The table of a search that has a row for each call."""
@@ -100,27 +98,11 @@ def has_table(result: Result) -> bool:
     return {"call", "dependency"} <= rows[0].keys()
 
 
-def complete(result: Result) -> None:
-    """Gives a failed search the severity of its worst problem, and completes older findings."""
+def rate(result: Result) -> None:
+    """Gives a failed search the severity of its worst problem."""
     if result.check or result.verdict is not Verdict.FAILED:
         return
-
-    result.findings = tuple(map(_with_replay, result.findings))
 
     kinds = filter(None, map(kind_of, result.findings))
     severities = [result.severity, *(kind.severity for kind in kinds)]
     result.severity = max(severities, key=severity_rank)
-
-
-def _with_replay(finding: Finding) -> Finding:
-    """Adds the fields that a search of an earlier release had only in its messages."""
-    if finding.replay or finding.code not in KINDS:
-        return finding
-
-    fields = legacy_findings.search_fields(finding.subject, finding.remedy)
-    if fields is None:
-        return finding
-
-    caller, remedy, replay = fields
-    ref = finding.object or ObjectRef.for_name(caller)
-    return replace(finding, object=ref, remedy=remedy, replay=replay)

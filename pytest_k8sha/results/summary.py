@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.hash_chain import damage_warning
-from pytest_k8sha.results import copies, legacy_findings
+from pytest_k8sha.results import copies
 from pytest_k8sha.results.labels import (
     first_seen,
     headline,
@@ -134,7 +134,7 @@ def by_reason(results: Iterable[Result]) -> list[tuple[str, list[Result]]]:
     """Groups results by reason, most frequent first. Reasons that differ only in their cluster prefix are merged."""
     groups: dict[tuple[bool, str], list[Result]] = {}
     for result in results:
-        reason = legacy_findings.without_cluster(result.reason, result.cluster)
+        reason = result.reason.removeprefix(f"cluster {result.cluster}: ")
         names_cluster = reason != result.reason
         key = names_cluster, reason or "no reason was recorded"
         groups.setdefault(key, []).append(result)

@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.core import renamed_tests
 from pytest_k8sha.core.catalogue.declaration import Catalogue, spec_of
 from pytest_k8sha.core.catalogue.system_checks import built_in_nodes
 from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.upgrade import node_ids
 from tests.plugin.test_bundled_suites import collect
 
 EARLIER = json.loads((Path(__file__).parent / "data" / "earlier_node_ids.json").read_text())
@@ -39,7 +39,8 @@ def test_the_suites_run_each_check_once_in_the_order_of_the_earlier_files(inner)
     checks = collected(inner, SUITES)
 
     assert sorted(checks) == sorted(EARLIER)
-    assert checks == collected(inner, *map(renamed_tests.current_path, files))
+    current = [node_ids.current_argument(str(file), SUITES) for file in files]
+    assert checks == collected(inner, *current)
 
 
 @pytest.mark.parametrize("folder", ["suites", "site-packages/pytest_k8sha/_data/suites"])
@@ -49,10 +50,10 @@ def test_each_recorded_node_id_leads_to_the_current_one(folder):
     for check, earlier in EARLIER.items():
         expected = nodes[check].replace(str(SUITES), folder) + "[east]"
 
-        assert renamed_tests.current_node_id(check, f"{folder}/{earlier}[east]") == expected
+        assert node_ids.current_node_id(check, f"{folder}/{earlier}[east]") == expected
 
 
 def test_a_users_test_with_an_earlier_name_keeps_it(tmp_path):
     argument = f"suites/{EARLIER['RST-ETC-007']}"
 
-    assert renamed_tests.current_argument(argument, tmp_path, SUITES) == argument
+    assert node_ids.current_argument(argument, tmp_path) == argument

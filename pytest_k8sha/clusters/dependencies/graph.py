@@ -200,7 +200,7 @@ def _edge_from(row: Any) -> Edge:
 
 def _unresolved_from(row: Any) -> UnresolvedAddress:
     """Reads an unresolved address from a file. Raises `TypeError` if a field has another type than it should."""
-    row = {"port": 0, **row}  # earlier versions did not write it
+    row = {"port": 0, **row}  # the port is optional
     if type(row["port"]) is not int:
         raise TypeError("not a port")
 

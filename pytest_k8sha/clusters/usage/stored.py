@@ -82,7 +82,7 @@ def save(usage: Usage, path: Path) -> None:
 def load(path: Path) -> Usage:
     try:
         return StoredUsage.model_validate_json(path.read_bytes()).usage()
-    except OSError, ValueError:  # an earlier release created the twin
+    except OSError, ValueError:  # the twin was created without usage
         return NOT_RECORDED
 
 

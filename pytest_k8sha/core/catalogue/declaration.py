@@ -13,10 +13,10 @@ from pathlib import Path
 from types import FunctionType
 from typing import TYPE_CHECKING, Any, Literal, cast, get_args
 
-from pytest_k8sha.core import renamed_tests
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Impact, Severity
 from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.upgrade import node_ids
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
@@ -218,7 +218,7 @@ def run_order(file: Path) -> Path:
 
     A check sees what the faults before it have changed, so a file that is moved or renamed keeps its position.
     """
-    return renamed_tests.earlier_path(file)
+    return node_ids.earlier_path(file)
 
 
 def _place(file: Path) -> str:

@@ -19,6 +19,7 @@ from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety import hash_chain
+from pytest_k8sha.core.upgrade import drill_records
 from pytest_k8sha.experiments.probes.interval import Interval
 
 VERSION = 1
@@ -53,12 +54,6 @@ MEASURED_BY = {
     "ledger.api": "writes of ConfigMaps",
 }
 """What each kind of probe and ledger measures."""
-
-_EARLIER_METHODS = {
-    "writes to the API of ": "ledger.api",
-    "readiness of all replicas of ": "probe.ready",
-}
-"""In records of earlier releases, only the beginning of the method says what was measured."""
 
 
 class _Model(BaseModel):
@@ -149,26 +144,21 @@ class Objective(Entry):
     verdict: Verdict = Verdict.NOT_EVALUATED
     method: str = ""
     source: str = ""
-    """What set the limit: ``bia`` or ``drill``. Empty in records of earlier releases."""
+    """What set the limit: ``bia`` or ``drill``. Empty if the record does not say."""
     source_file: str = ""
     bia_limit: float | None = None
     measured_by: str = ""
-    """A key of `MEASURED_BY`. Empty in records of earlier releases."""
+    """A key of `MEASURED_BY`. Empty if the record does not say."""
 
     @property
     def subject(self) -> str:
         """What was measured, as a phrase for a report. Empty if the record does not say."""
-        return MEASURED_BY.get(self._measured_by, "")
+        return MEASURED_BY.get(self.measured_by, "")
 
     @property
     def is_of_service(self) -> bool:
         """False for an RPO from writes of ConfigMaps, which says nothing about the data of a service."""
-        return not (self.name == "rpo" and self._measured_by == "ledger.api")
-
-    @property
-    def _measured_by(self) -> str:
-        earlier = (key for start, key in _EARLIER_METHODS.items() if self.method.startswith(start))
-        return self.measured_by or next(earlier, "")
+        return not (self.name == "rpo" and self.measured_by == "ledger.api")
 
     @property
     def origin(self) -> str:
@@ -215,7 +205,7 @@ class Plan(Entry):
     objectives: tuple[Objective, ...] = ()
     steps: tuple[StepEntry, ...] = ()
     inputs: tuple[InputFile, ...] | None = None
-    """The other files that the drill read. None in records of earlier releases, where they are unknown."""
+    """The other files that the drill read. None if the record does not say."""
     held_on: date | None = None
     """For a tabletop that was recorded afterwards, the day on which it was held."""
     held_for: float | None = None
@@ -240,7 +230,7 @@ class Event(Entry):
     fault: str = ""
     """For ``service back``, the name of the fault that began the outage."""
     after_removal: bool | None = None
-    """For ``service back``, whether the drill had to remove the fault first. None in records of earlier releases."""
+    """For ``service back``, whether the drill had to remove the fault first."""
 
 
 class Attachment(_Model):
@@ -394,20 +384,7 @@ class DrillResult:
     @property
     def back_after_removal(self) -> list[Event]:
         """The ``service back`` events of the outages that lasted until the drill removed the fault."""
-        rto = self.objectives.get("rto")
-        is_unbounded = rto is not None and rto.lo is not None and rto.hi is None
-
-        events = []
-        is_removed = False
-        for event in self.timeline:
-            if event.kind in {"fault", "fault removed"}:
-                is_removed = event.kind == "fault removed"
-            elif event.kind == "service back":
-                # In a record of an earlier release, only the order of the events shows it.
-                is_implied = event.after_removal is None and is_removed and is_unbounded
-                if event.after_removal or is_implied:
-                    events.append(event)
-        return events
+        return [event for event in self.timeline if event.after_removal]
 
     @property
     def intact(self) -> bool:
@@ -514,7 +491,24 @@ def results(
             elif line["kind"] == "result":
                 drill.checks.append(line["data"])
 
+    for drill in drills.values():
+        _upgrade(drill)
     return sorted(drills.values(), key=lambda drill: drill.started)
+
+
+def _upgrade(drill: DrillResult) -> None:
+    """Applies `core.upgrade` to the objectives and events that were read."""
+    for name, objective in drill.objectives.items():
+        changes = drill_records.objective(vars(objective))
+        drill.objectives[name] = objective.model_copy(update=changes)
+
+    rto = drill.objectives.get("rto")
+    is_unbounded = rto is not None and rto.lo is not None and rto.hi is None
+    by_time = sorted(enumerate(drill.events), key=lambda pair: pair[1].time)
+    stored = [vars(event) for _, event in by_time]
+    upgrades = drill_records.timeline(stored, is_rto_unbounded=is_unbounded)
+    for (position, event), changes in zip(by_time, upgrades, strict=True):
+        drill.events[position] = event.model_copy(update=changes)
 
 
 def _add(

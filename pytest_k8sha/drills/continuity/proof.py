@@ -7,9 +7,9 @@ from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime, time, timedelta
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core import renamed_tests
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.upgrade import records as upgrade
 from pytest_k8sha.drills.continuity import drill_copy
 from pytest_k8sha.drills.continuity.history import (
     History,
@@ -196,8 +196,7 @@ def _by_check(criteria: Criteria, earliest: datetime, history: History) -> Proof
         newest = {}
         for line, record in results:
             if line["time"] > since:
-                recorded = str(line["data"].get("nodeid"))
-                node_id = renamed_tests.current_node_id(criteria.check, recorded)
+                node_id = upgrade.result(line["data"])["current_nodeid"]
                 newest[node_id.rpartition("::")[2]] = line, record
 
         if not newest:

@@ -7,7 +7,7 @@ import json
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core import commands, renamed_tests
+from pytest_k8sha.core import commands
 from pytest_k8sha.core.durations import text_of
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.runtime import processes
@@ -123,10 +123,7 @@ def _command(context: Context, step: DrillStep, references: list[str], folder: P
     if step.namespace:
         arguments += k8sha_options(namespace=step.namespace)
 
-    nodes = [drill.check_nodes.get(reference, reference) for reference in references]
-    # A stored drill can name a bundled test that has since been renamed.
-    suites = bundled("suites")
-    tests = [renamed_tests.current_argument(node, drill.path.parent, suites) for node in nodes]
+    tests = [drill.node_id(reference) for reference in references]
     arguments += commands.argv("{}", tests)
     return pytest_command(
         arguments,

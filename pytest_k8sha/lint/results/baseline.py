@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.upgrade import lint_baselines
 from pytest_k8sha.lint.engine import source
 from pytest_k8sha.lint.engine.finding import without_indexes
-from pytest_k8sha.results import legacy_findings
 from pytest_k8sha.results.tracking import narrowing
 
 if TYPE_CHECKING:
@@ -120,7 +120,7 @@ def load(path: Path) -> Baseline:
         failed = {
             os.path.relpath(e["path"])
             for e in data.get("skipped", ())
-            if legacy_findings.is_refused_folder(e["reason"])
+            if lint_baselines.is_refused_folder(e["reason"])
         }
         return Baseline(entries, {*data.get("renderable", ())}, failed)
     except (ValueError, LookupError, TypeError, AttributeError, RecursionError) as error:

@@ -23,7 +23,7 @@ _LISTED_BY_INVENTORY = (
 
 def label_findings(session: Session, name: str, findings: list[dict[str, Any]]) -> None:
     """Sets ``purpose``, by which reports rank problems. Does nothing unless checks have listed the workloads."""
-    from pytest_k8sha.results.legacy_findings import recorded_object
+    from pytest_k8sha.core.text_subjects import recorded_object
 
     failed = [finding for finding in findings if finding["verdict"] == Verdict.FAILED]
     with suppress(K8shaError):  # the checks report what cannot be read

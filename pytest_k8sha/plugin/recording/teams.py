@@ -180,7 +180,7 @@ def namespaces_to_disrupt(
 
 def label_findings(session: Session, name: str, findings: list[dict[str, Any]]) -> None:
     """Sets ``team`` on findings whose object has its own team label. Uses only the lists that checks have cached."""
-    from pytest_k8sha.results.legacy_findings import recorded_object
+    from pytest_k8sha.core.text_subjects import recorded_object
 
     try:
         cluster = session.fleet[name]

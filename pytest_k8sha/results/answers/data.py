@@ -118,7 +118,7 @@ def _without_entries(observed: RunObservations) -> Iterator[RunAnswer]:
 
     yield from observed.unless_evaluated("the backups were not checked", COVERAGE)
 
-    # The records of earlier releases have no table of recovery points.
+    # The record has no table of recovery points.
     yield not_known("no restore of the claims and databases is on record")
 
 

@@ -7,10 +7,10 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.model import Impact, Purpose, Verdict
+from pytest_k8sha.core.text_subjects import without_scenario_count
 from pytest_k8sha.core.verdicts.judge import CONTROL
 from pytest_k8sha.results.answers.model import Basis, RunAnswer, ShortAnswer, not_known
 from pytest_k8sha.results.copies import REHEARSALS
-from pytest_k8sha.results.legacy_findings import without_scenario_count
 from pytest_k8sha.results.not_checked.missing_rights import missing_right
 from pytest_k8sha.results.not_checked.open_results import is_open
 from pytest_k8sha.results.problems.titles import title_without

@@ -144,7 +144,7 @@ def _has_one_zone(observed: RunObservations) -> bool:
     if observed.measured(_ZONES, "zones") == 1:
         return True
 
-    # For runs without a rehearsal, and the records of earlier releases.
+    # For records without a rehearsal.
     return _count(observed, "zones") == "1" and not observed.was_evaluated(_ZONES)
 
 

@@ -24,8 +24,9 @@ from pydantic import (
 )
 
 from pytest_k8sha.core.plan_file import Date, PlanModel
+from pytest_k8sha.core.upgrade import finding_texts
 from pytest_k8sha.core.yaml_io import encoding, is_blank, models
-from pytest_k8sha.results import chart_versions, connections, legacy_findings
+from pytest_k8sha.results import chart_versions, connections
 from pytest_k8sha.results.findings import INCONCLUSIVE, Offender, cause_of, foreign_clusters, stable
 from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.problems import Problem, symptoms
@@ -280,7 +281,7 @@ class Rule(FindingPattern):
         ):
             return True
 
-        return bool(offender.code) and legacy_findings.has_code(subject, cause, offender.code)
+        return bool(offender.code) and finding_texts.has_code(subject, cause, offender.code)
 
     def claims(self, offender: Offender, *, foreign: bool) -> list[narrowing.Claim]:
         """Returns what the exception accepts, for comparison with a finding that it does not cover exactly."""
@@ -328,7 +329,7 @@ def _pattern(subject: str) -> re.Pattern[str]:
 @lru_cache(maxsize=4096)
 def legacy_patterns(subject: str) -> list[re.Pattern[str]]:
     """Returns the patterns for a subject, and for each name that a check may report for the same object today."""
-    return [_pattern(name) for name in legacy_findings.names(subject)]
+    return [_pattern(name) for name in finding_texts.names(subject)]
 
 
 class ExceptionsFile(PlanModel):

@@ -28,7 +28,7 @@ ROLLOUT_TIMEOUT = "10m"
 
 @dataclass(frozen=True)
 class Target:
-    """The cluster that a command is for. Records of earlier releases have no ``context``."""
+    """The cluster that a command is for. ``context`` is empty if the record does not say."""
 
     name: str
     context: str = ""

@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.reason_code import ReasonCode
-from pytest_k8sha.results import legacy_findings
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.model import Result
@@ -33,4 +32,10 @@ def _has_unknown_requirement(result: Result) -> bool:
     if has_skipped_all and any(f.code == ReasonCode.REQUIREMENT_UNKNOWN for f in result.findings):
         return True
 
-    return legacy_findings.has_unknown_requirement(result.check, result.reason, result.reason_code)
+    # A user's test can pass on a text of `Capabilities.missing`, which has no code.
+    if "it is unknown whether this cluster has it" not in result.reason:
+        return False
+
+    from pytest_k8sha.core.catalogue.check_index import bundled_checks
+
+    return result.check not in bundled_checks()

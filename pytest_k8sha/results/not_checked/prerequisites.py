@@ -56,7 +56,7 @@ def _count_by_code(model: ReportModel) -> Counter[ReasonCode]:
 
 
 def _code(result: Result, *, is_read_only: bool) -> ReasonCode:
-    """Returns the reason code of a result. In the record of an earlier release, only the impact tells a need."""
+    """Returns the reason code of a result. Without a specific one, only the impact tells a need."""
     code = result.reason_code or ReasonCode.OTHER
     if code is ReasonCode.OTHER and is_read_only and result.impact in _WRITING_IMPACTS:
         return ReasonCode.NEEDS_WRITE_ACCESS

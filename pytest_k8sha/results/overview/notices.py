@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core import renamed_tests
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.reason_code import ReasonCode
 from pytest_k8sha.results import copies, summary
@@ -184,11 +183,8 @@ class Notices:
             # The rehearsal of a standby runs on every cluster, and a primary is not expected to be one.
             results = [r for r in results if r.check != STANDBY_REHEARSAL]
 
-        selected: set[str] = set()
-        for run in self.model.runs:
-            selected.update(_test_name(arg) for arg in run.argv if not arg.startswith("-"))
-        selected.discard("")
-        return [r for r in results if not r.check or (selected and selected & _test_names(r))]
+        selected = {name for run in self.model.runs for name in run.selected_tests if name}
+        return [r for r in results if not r.check or _test_name(r.current_nodeid) in selected]
 
     def leftovers(self) -> list[str]:
         """Returns a line for each object that the run could not remove."""
@@ -208,12 +204,6 @@ def _ran_to_end(result: Result) -> bool:
 
 def _and_more(count: int) -> str:
     return f" (and {count:,} more)" if count else ""
-
-
-def _test_names(result: Result) -> set[str]:
-    """Returns the names by which a command line can have selected a result."""
-    earlier = renamed_tests.earlier_node_id(result.check, result.nodeid)
-    return {_test_name(result.nodeid), _test_name(earlier)}
 
 
 def _test_name(nodeid: str) -> str:

@@ -8,8 +8,8 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core import text_subjects
 from pytest_k8sha.core.model import PLATFORM, UNASSIGNED, ObjectRef, Verdict
-from pytest_k8sha.results import legacy_findings
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
@@ -35,7 +35,7 @@ def namespace_of(finding: Finding) -> str:
         return finding.namespace
     if finding.object and (namespace := namespace_of_ref(finding.object)):
         return namespace
-    return legacy_findings.namespace_in(finding.name or finding.subject)
+    return text_subjects.namespace_in(finding.name or finding.subject)
 
 
 def namespace_of_ref(ref: ObjectRef) -> str:
@@ -52,7 +52,7 @@ class Owners:
 
     @classmethod
     def of(cls, facts: Mapping[str, Any]) -> Owners:
-        """Reads the facts of a cluster. Records of earlier releases have no teams."""
+        """Reads the facts of a cluster. There are no teams if the facts name none."""
         teams = facts.get(TEAMS_FACT)
         if not isinstance(teams, dict):
             return cls()
@@ -100,10 +100,10 @@ class Owners:
         if finding.object and finding.object.kind == "Tenant":
             tenant = finding.object.name
         else:
-            namespace = legacy_findings.possible_namespace(finding.subject, suite)
+            namespace = text_subjects.possible_namespace(finding.subject, suite)
             if namespace in self.teams:
                 return namespace, finding.team or self.team_of(namespace)
-            tenant = legacy_findings.tenant_in(finding.name or finding.subject)
+            tenant = text_subjects.tenant_in(finding.name or finding.subject)
 
         # A tenant may be known as a team, or only as the namespace of its name.
         if tenant and tenant in self.names:

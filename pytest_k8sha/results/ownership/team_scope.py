@@ -16,13 +16,14 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pytest_k8sha.clusters.dependencies.graph import ALLOW_POLICY, DependencyMap, parts_of
+from pytest_k8sha.core import text_subjects
 from pytest_k8sha.core.model import EXCEPT_TENANT, PLATFORM, UNASSIGNED, ObjectRef, Verdict
 from pytest_k8sha.core.reason_code import ReasonCode
+from pytest_k8sha.core.text_subjects import NAME
+from pytest_k8sha.core.upgrade import records as upgrade
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.verdicts.listed_subjects import is_skip
-from pytest_k8sha.results import legacy_findings
 from pytest_k8sha.results.labels import plural
-from pytest_k8sha.results.legacy_findings import NAME
 from pytest_k8sha.results.model import Finding, Result, Selection
 from pytest_k8sha.results.ownership import exposure
 from pytest_k8sha.results.ownership.owners import Owners, namespace_of, namespace_of_ref
@@ -137,7 +138,7 @@ class Scope:
         # It has no owner. Its message is scanned for names only to keep those of other teams out of the report: one
         # that names only other teams is withheld, whatever the related objects are.
         # A connection is a finding of its destination.
-        destinations = legacy_findings.destinations(finding)
+        destinations = text_subjects.destinations(finding)
         in_text = (
             _names_in_text(finding, suite) if destinations is None else references(destinations)
         )
@@ -407,7 +408,7 @@ class Scope:
         if finding.verdict is not Verdict.FAILED:
             return False
         everywhere = suite == "tenancy" and (
-            _is_cluster_wide(finding) or legacy_findings.concerns_any_namespace(finding)
+            _is_cluster_wide(finding) or text_subjects.concerns_any_namespace(finding)
         )
         names = (_names_of(finding.related) | _names_in_text(finding, suite)) - {
             namespace_of(finding)
@@ -463,7 +464,7 @@ class Scope:
         def scenario(row: dict[str, Any]) -> dict[str, Any]:
             # The summary is scanned only to keep the names of other teams out of the report.
             summary = str(row.get("summary"))
-            objects = [str(row.get("subject")), *legacy_findings.objects_in(summary)]
+            objects = [str(row.get("subject")), *text_subjects.objects_in(summary)]
             if self.mask(summary) == summary and hidden_subjects.isdisjoint(objects):
                 return row
             withheld = {"summary": "", "verdict": str(Verdict.NOT_EVALUATED)}
@@ -542,7 +543,7 @@ def _narrow_diagnostics(result: Result, may_show: Callable[[str, Any], bool]) ->
 def _has_reason_from_findings(result: Result) -> bool:
     """Whether the verdict of a result follows from its findings, and not from an error."""
     if result.reason_code is None:
-        return legacy_findings.has_reason_from_findings(result.reason, result.findings)
+        return upgrade.has_reason_from_findings(result.reason, result.findings)
     return result.reason_code is ReasonCode.FINDINGS
 
 

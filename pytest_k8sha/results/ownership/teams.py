@@ -75,7 +75,7 @@ def require(selection: Selection, teams: Collection[str], namespaces: Collection
 
 
 def team_names(model: ReportModel) -> list[str]:
-    """Returns the teams that own a namespace or a finding. Empty for the records of earlier releases."""
+    """Returns the teams that own a namespace or a finding. Empty if the record names none."""
     names: set[str] = set()
     for owners in _recorded_owners(model).values():
         names.update(owners.names)

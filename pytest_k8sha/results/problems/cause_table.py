@@ -23,7 +23,8 @@ from pytest_k8sha.core.catalogue.system_checks import CHECKS
 from pytest_k8sha.core.errors import K8shaError, UsageError
 from pytest_k8sha.core.model import Purpose
 from pytest_k8sha.core.registry import System, has_third_party_systems, systems
-from pytest_k8sha.results import legacy_findings, searches
+from pytest_k8sha.core.upgrade import finding_texts
+from pytest_k8sha.results import searches
 from pytest_k8sha.results.fields import INVALID, one_of, reader
 from pytest_k8sha.results.problems.model import Consequence
 
@@ -245,7 +246,7 @@ class CauseTable:
                 (
                     c
                     for c in rows
-                    if c and legacy_findings.has_code(finding.subject, finding.cause, c)
+                    if c and finding_texts.has_code(finding.subject, finding.cause, c)
                 ),
                 "",
             )

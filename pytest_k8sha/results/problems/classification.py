@@ -6,9 +6,9 @@ import logging
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from pytest_k8sha.core import text_subjects
 from pytest_k8sha.core.errors import LOG, UsageError
 from pytest_k8sha.core.model import ObjectRef, Severity, Verdict
-from pytest_k8sha.results import legacy_findings
 from pytest_k8sha.results.findings import BINDINGS, Offender, foreign_clusters, of_result
 from pytest_k8sha.results.model import ReportModel, Result, severity_rank
 from pytest_k8sha.results.problems.cause_table import (
@@ -51,7 +51,7 @@ def _classify_drills(model: ReportModel) -> Iterator[Classified]:
         return
 
     for drill in model.failed_drills:
-        ref = legacy_findings.parse_ref(drill.nodeid)
+        ref = text_subjects.parse_ref(drill.nodeid)
         for finding in of_result(drill, foreign=False):
             yield Classified(ref, FAILED_DRILL, ClassifiedFinding(0, finding, drill))
 

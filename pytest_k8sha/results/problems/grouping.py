@@ -20,7 +20,7 @@ from pytest_k8sha.core.combined_fix import combine
 from pytest_k8sha.core.model import PLATFORM, ObjectRef, Verdict
 from pytest_k8sha.core.runtime import garbage_collection
 from pytest_k8sha.core.text import one_line
-from pytest_k8sha.results import legacy_findings, searches
+from pytest_k8sha.results import searches
 from pytest_k8sha.results.findings import Offender, identify
 from pytest_k8sha.results.model import ReportModel, severity_rank
 from pytest_k8sha.results.ownership.owners import namespace_of_ref
@@ -195,7 +195,7 @@ def _absorbs(cause: Cause, symptom: str, finding: Offender) -> bool:
         return False
     if finding.code not in cause.only_if_code.get(symptom, [finding.code]):
         return False
-    return legacy_findings.meets(cause.only_if.get(symptom, ""), finding.seen)
+    return cause.only_if.get(symptom, "") in finding.seen
 
 
 def _problem(root: _Group, omitted: dict[int, int]) -> Problem:

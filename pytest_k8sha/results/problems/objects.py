@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from pytest_k8sha.core import text_subjects
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.results import chart_versions, legacy_findings
+from pytest_k8sha.results import chart_versions
 from pytest_k8sha.results.findings import BINDINGS, Offender
 
 
@@ -30,5 +31,5 @@ def problem_object(finding: Offender, scope: str) -> ObjectRef:
 def _namespace(finding: Offender, subject: ObjectRef) -> str:
     namespaces = (ref.name for ref in (subject, *finding.related) if ref.kind == "Namespace")
     return (
-        next(namespaces, "") or legacy_findings.leading_namespace(finding.name) or finding.namespace
+        next(namespaces, "") or text_subjects.leading_namespace(finding.name) or finding.namespace
     )

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.text import one_line, plural_of
+from pytest_k8sha.core.text_subjects import parse_ref
 from pytest_k8sha.results.labels import listed, plural
-from pytest_k8sha.results.legacy_findings import parse_ref
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.model import ObjectRef

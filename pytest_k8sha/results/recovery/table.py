@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class RecoveryTable:
-    """It is false if there is nothing to show, as for the records of earlier releases."""
+    """It is false if there is nothing to show."""
 
     entries: list[DataEntry]
     unread_clusters: list[str]

@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 from itertools import chain, zip_longest
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core import text_subjects
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.results import legacy_findings
 from pytest_k8sha.results.copies import REHEARSALS
 from pytest_k8sha.results.dependencies.text import block_on_hang, depend_on
 from pytest_k8sha.results.labels import listed, plural
@@ -214,7 +214,7 @@ def _sentences(results: Sequence[Result]) -> list[Sentence]:
 
     # A sentence ranks by how often its object was mentioned before. sorted() calls this once for each, in order.
     def rank(sentence: Sentence) -> tuple[int, int]:
-        subject = sentence.about or legacy_findings.topic_of(sentence.statement)
+        subject = sentence.about or text_subjects.topic_of(sentence.statement)
         mentions[subject] += 1
         return WORST_FIRST.index(sentence.verdict), mentions[subject]
 
@@ -243,7 +243,7 @@ def _of_result(result: Result) -> Iterator[Sentence]:
         if is_cluster_loss and finding.suggestion:
             text = f"Suggestion: {text}"
         sentence = _sentence(finding.verdict, text, losses, _namespaced_subject(finding))
-        is_repeated = legacy_findings.without_scenario_count(sentence.statement) in summarized
+        is_repeated = text_subjects.without_scenario_count(sentence.statement) in summarized
         if not finding.accepted and not is_repeated:
             yield sentence
 
@@ -274,14 +274,14 @@ def _unaccepted_summaries(
 
     summaries = []
     for row in scenarios:
-        objects = [row.subject] if row.subject else legacy_findings.objects_in(row.summary)
+        objects = [row.subject] if row.subject else text_subjects.objects_in(row.summary)
         if row.summary and accepted.isdisjoint(objects):
             summaries.append(row)
     return summaries
 
 
 def _is_namespaced(finding: Finding) -> bool:
-    return legacy_findings.namespaced_object(finding.object, finding.subject) is not None
+    return text_subjects.namespaced_object(finding.object, finding.subject) is not None
 
 
 def _namespaced_subject(finding: Finding) -> str:

@@ -42,7 +42,7 @@ class ScenarioRow:
     verdict: RecordedVerdict
     summary: Words
     subject: Words = ""
-    """The namespaced object that the summary is about, if any. Earlier releases did not record it."""
+    """The namespaced object that the summary is about, if the record names one."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -168,7 +168,7 @@ class Timeline:
 
     @property
     def write_pause(self) -> str:
-        """A text such as ``longest pause 8.1 s``. Empty for requests, and in records of earlier releases."""
+        """A text such as ``longest pause 8.1 s``. Empty for requests, and if the record does not say."""
         pause = self.figures.get("write_pause")
         return f"longest pause {interval(pause, 's')}" if pause else ""
 

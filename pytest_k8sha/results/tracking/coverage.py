@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core import text_subjects
 from pytest_k8sha.core.finding import NOT_APPLICABLE
 from pytest_k8sha.core.model import PLATFORM, ObjectRef, Verdict
-from pytest_k8sha.results import connections, copies, legacy_findings
+from pytest_k8sha.core.upgrade import finding_texts
+from pytest_k8sha.results import connections, copies
 from pytest_k8sha.results.findings import Offender, stable
 from pytest_k8sha.results.not_checked.open_results import is_open
 from pytest_k8sha.results.tracking.unread import Unread
@@ -32,7 +34,7 @@ def with_objects(findings: Iterable[Finding]) -> list[tuple[ObjectRef, Finding]]
     """Returns the findings that are about a namespaced object, each after that object."""
     pairs = []
     for finding in findings:
-        ref = legacy_findings.namespaced_object(finding.object, finding.subject)
+        ref = text_subjects.namespaced_object(finding.object, finding.subject)
         if ref:
             pairs.append((ref, finding))
     return pairs
@@ -123,7 +125,7 @@ class Coverage:
         if not self.namespaces:
             return True
 
-        namespace = legacy_findings.namespace_in_pattern(subject)
+        namespace = text_subjects.namespace_in_pattern(subject)
         if namespace:
             return namespace in self.namespaces
         return "*" not in subject
@@ -182,7 +184,7 @@ def _names(offender: Offender) -> set[str]:
     if pairs:
         return set(pairs)
 
-    names = {subject, *legacy_findings.names(stable(offender.name))}
+    names = {subject, *finding_texts.names(stable(offender.name))}
     ref = offender.namespaced_object
     if ref:
         names.add(str(ref))
@@ -222,7 +224,7 @@ class Workloads:
     def _read_listing(self, listing: Result) -> None:
         """Takes the workloads from the result of the check that lists them all."""
         for ref, finding in with_objects(listing.findings):
-            if finding.code == "scaled-to-zero" or legacy_findings.is_scaled_to_zero(finding):
+            if finding.code == "scaled-to-zero":
                 self.stopped.add(str(ref))
             if ref.kind != "Pod":
                 self.running.add(str(ref))

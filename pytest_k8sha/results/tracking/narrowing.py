@@ -15,7 +15,8 @@ from itertools import product
 from typing import NamedTuple
 
 from pytest_k8sha.core.model import ALL_NAMESPACES
-from pytest_k8sha.results import connections, legacy_findings
+from pytest_k8sha.core.upgrade import finding_texts
+from pytest_k8sha.results import connections
 
 _SEVERAL = "in several namespaces"
 _SCOPED = re.compile(rf"(.+) ({_SEVERAL}|in \S+|cluster-wide)")
@@ -84,10 +85,10 @@ def claims(
 
 @lru_cache(maxsize=8192)  # each exception is compared with each finding that none accepts
 def _claims_by_text(name: str, cause: str) -> list[Claim]:
-    code = legacy_findings.access_code(name, cause)
+    code = finding_texts.access_code(name, cause)
     if not code:
         return []
-    return [Claim(current, code, cause) for current in legacy_findings.names(name)]
+    return [Claim(current, code, cause) for current in finding_texts.names(name)]
 
 
 def holder(claim: Claim) -> str:
@@ -176,7 +177,7 @@ def _access(name: str, code: str) -> _Access:
         holder_name, scope = scoped.groups()
         user, _, resource = holder_name.rpartition("): ")
         listings = {
-            "access-allowed": legacy_findings.without_count(values)[0],
+            "access-allowed": finding_texts.without_count(values)[0],
             "permission-granted": f"{values} {resource}",
             "namespace-existence-disclosed": "get namespaces",
         }
@@ -227,7 +228,7 @@ def _scopes(old: Claim, current: Sequence[Claim]) -> Collection[str]:
     is deleted, the namespace joins the others.
     """
     scopes = _access(old.name, old.code).scopes
-    if (old.binding_kind or legacy_findings.granted_by(old.cause)[0]) != "ClusterRoleBinding":
+    if (old.binding_kind or finding_texts.granted_by(old.cause)[0]) != "ClusterRoleBinding":
         return scopes
     has_joined = all(_access(other.name, other.code).scopes != scopes for other in current)
     return [*scopes, _SEVERAL] if has_joined else scopes
@@ -332,7 +333,7 @@ def _omitted(
     agree with what the codes do list."""
     if old.code.startswith("public-binding:") and not _PUBLIC.fullmatch(old.code):
         return _omitted_after_first_rule(old, claim)
-    if old.code.startswith("access-allowed:") and legacy_findings.without_count(old.code)[1]:
+    if old.code.startswith("access-allowed:") and finding_texts.without_count(old.code)[1]:
         return _omitted_and_counted(old, claim, earlier, current)
     return frozenset()
 
@@ -359,17 +360,17 @@ def _omitted_and_counted(
     ends = []
     for other in earlier:
         listed |= _access(other.name, other.code).permissions
-        code, count = legacy_findings.without_count(other.code)
+        code, count = finding_texts.without_count(other.code)
         if count:
             counted += count
             last_resource = code.rpartition(";")[2].partition(" ")[2]
             ends.append(_position(last_resource))
     last_listed = min(ends)
 
-    role = legacy_findings.granted_by(old.cause)[1]
+    role = finding_texts.granted_by(old.cause)[1]
     permissions = frozenset[_Permission]()
     for other in current:
-        if other.name != claim.name or role not in {"", legacy_findings.granted_by(other.cause)[1]}:
+        if other.name != claim.name or role not in {"", finding_texts.granted_by(other.cause)[1]}:
             continue
 
         rules = other.code.partition(":")[2].split(";")

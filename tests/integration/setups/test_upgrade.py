@@ -6,9 +6,9 @@ from dataclasses import replace
 from pathlib import Path
 
 from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.upgrade.finding_texts import without_count
 from pytest_k8sha.results import load
 from pytest_k8sha.results.findings import match, of_result
-from pytest_k8sha.results.legacy_findings import without_count
 from pytest_k8sha.results.model import Result
 from tests.integration.setups.helpers.lab import Lab
 from tests.unit.compat.upgrade import UPGRADE, unpack

@@ -230,12 +230,6 @@ def test_an_rpo_from_configmaps_is_not_that_of_the_service():
     assert "ConfigMaps" in first.text
 
 
-def test_an_earlier_record_shows_by_its_method_that_it_wrote_configmaps():
-    objective = drill_record.Objective(name="rpo", limit=1, method="writes to the API of lab, none")
-
-    assert not objective.is_of_service
-
-
 @pytest.mark.parametrize(
     ("planned_type", "status", "kinds"),
     [

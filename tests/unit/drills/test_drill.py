@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from datetime import timedelta
 from pathlib import Path
 
 import pytest
@@ -17,7 +16,6 @@ from pytest_k8sha.drills import report as drill
 from pytest_k8sha.drills.continuity.drill_record import (
     Cause,
     Diagnosis,
-    Event,
     Objective,
     StepEntry,
     load,
@@ -76,25 +74,6 @@ def test_page_one_says_why_the_service_stayed_down(
     """It also says when there is no cause, as in the record of an earlier release."""
     (result,) = load(write_drill(tmp_path, rto=(70.2, 71), diagnosis=diagnosis))
     assert text in signed_pages(drill.render(result)).partition("What was tested")[0]
-
-
-@pytest.mark.parametrize("by_itself", [True, False])
-def test_an_older_record_shows_one_recovery_time(tmp_path: Path, *, by_itself: bool) -> None:
-    """The time until a service came back counts only if the fault was still active."""
-    (result,) = load(write_drill(tmp_path, rto=(70.2, 71)))
-    result.objectives["rto"] = result.objectives["rto"].model_copy(update={"hi": None})
-    removal = result.started + timedelta(seconds=80 if by_itself else 70)
-    result.events = [
-        Event(kind="fault", time=result.started),
-        Event(kind="fault removed", time=removal),
-        Event(
-            kind="service back", time=result.started + timedelta(seconds=71), text="[70.2, 70.9] s"
-        ),
-    ]
-
-    text = signed_pages(drill.render(result))
-    assert ("[70.2, 70.9]" in text) == by_itself
-    assert ("removed the fault" in text) != by_itself
 
 
 def test_a_passed_drill_has_no_diagnosis(tmp_path: Path) -> None:

@@ -40,7 +40,7 @@ class ClusterSnapshot:
     notes: list[str] = field(default_factory=list)
     """Gaps that the objects do not show, such as the differences between a copy and its source."""
     dependencies: DependencyMap | None = None
-    """The map that was computed before the redaction. None in the snapshots of earlier releases, and of rehearsals."""
+    """The map that was computed before the redaction. None if the snapshot has none, as in a rehearsal."""
     usage: Usage = NOT_RECORDED
 
     def __getitem__(self, resource: str) -> list[Object]:

@@ -96,7 +96,7 @@ class DatedEntry(_Model):
     day: date
     drill_name: str | None = None
     services: tuple[str, ...] | None = None
-    """With ``drill_name``, decides which runs count for a planned drill. None in the indexes of earlier releases."""
+    """With ``drill_name``, decides which runs count for a planned drill. None if the index does not say."""
     due: date | None = None
     """That of an improvement."""
 

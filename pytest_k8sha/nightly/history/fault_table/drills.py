@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.drills.continuity import drill_copy
 from pytest_k8sha.nightly.history.fault_table.evidence import Evidence, Ref, limits
-from pytest_k8sha.results import legacy_findings
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.continuity.drill_record import DrillResult, StepEntry
@@ -82,8 +81,7 @@ def _affected_service(drill: DrillResult, step: StepEntry, fault: str) -> bool:
     if fault == "restore":
         return bool(recoveries)
 
-    causes = [event.fault or legacy_findings.fault_before(event.text) for event in recoveries]
-    return step.name in causes
+    return any(event.fault == step.name for event in recoveries)
 
 
 def _fault(step: StepEntry, declared: Mapping[str, Any], workload: Ref) -> tuple[str, str]:

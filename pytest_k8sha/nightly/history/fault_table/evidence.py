@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from pytest_k8sha.results import legacy_findings
+from pytest_k8sha.core import text_subjects
 
 if TYPE_CHECKING:
     from datetime import datetime
@@ -33,7 +33,7 @@ class Ref(NamedTuple):
         """Returns the object of a finding, or else the one at the start of its subject. None unless it is
         namespaced.
         """
-        ref = legacy_findings.namespaced_object(ref, subject)
+        ref = text_subjects.namespaced_object(ref, subject)
         return cls(ref.kind, ref.namespace, ref.name) if ref else None
 
     @classmethod

@@ -6,9 +6,9 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core import text_subjects
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.nightly.history.fault_table.evidence import Evidence, Ref, limits
-from pytest_k8sha.results import legacy_findings
 from pytest_k8sha.results.fields import moment
 from pytest_k8sha.results.tracking.coverage import WORKLOAD_KINDS, all_kept
 
@@ -187,4 +187,4 @@ def _lost_domain(result: Result) -> str:
         return "zone"
     if codes & {"single-node", "outside-lost-node"}:
         return "node"
-    return "zone" if any(map(legacy_findings.is_about_zone, result.findings)) else "node"
+    return "zone" if any(map(text_subjects.is_about_zone, result.findings)) else "node"

@@ -9,7 +9,7 @@ import pytest
 from pytest_k8sha.checks.availability.workloads import conflicts
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.results import legacy_findings
+from pytest_k8sha.core.upgrade import finding_texts
 from tests.unit.workload_sample import inventory, service, thing, verdicts, workload
 
 
@@ -72,8 +72,8 @@ def test_a_second_broken_backend_is_a_new_finding(
         "gone": "its backend Service gone does not exist, so requests are answered with 503",
         "web": "its backend Service web has no port 81",
     }[first[0]]
-    assert legacy_findings.has_code(one.subject, stored, one.code)
-    assert not legacy_findings.has_code(one.subject, stored, both.code)
+    assert finding_texts.has_code(one.subject, stored, one.code)
+    assert not finding_texts.has_code(one.subject, stored, both.code)
 
 
 def test_each_backend_of_an_ingress_is_judged() -> None:

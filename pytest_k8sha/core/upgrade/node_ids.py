@@ -1,7 +1,7 @@
-"""Translates between the node ids that the bundled checks had in earlier releases, and their current ones.
+"""Translates the node ids that the bundled checks had in earlier releases into their current ones.
 
 Stored drills and records contain node ids. If you rename a test of ``suites/`` or move its file, add a row to
-``renamed_tests.json``. The tests of one file must move together.
+``node_ids.json``. The tests of one file must move together.
 """
 
 from __future__ import annotations
@@ -10,6 +10,8 @@ import json
 from functools import cache
 from pathlib import Path
 from typing import NamedTuple
+
+from pytest_k8sha.core.settings import bundled
 
 
 class NodeName(NamedTuple):
@@ -37,7 +39,7 @@ def renames() -> dict[str, Rename]:
 
 
 @cache
-def moved_files() -> dict[str, str]:
+def _moved_files() -> dict[str, str]:
     """Returns the current path of each moved test file, by its earlier one. Both are relative to ``suites/``."""
     return {
         earlier.file: current.file
@@ -46,7 +48,7 @@ def moved_files() -> dict[str, str]:
     }
 
 
-def renamed_in(file: str) -> dict[str, str]:
+def _renamed_in(file: str) -> dict[str, str]:
     """Returns the current name of each renamed test of a current file, by its earlier name."""
     return {
         earlier.test: current.test
@@ -55,44 +57,33 @@ def renamed_in(file: str) -> dict[str, str]:
     }
 
 
-def current_path(path: Path) -> Path:
-    """Returns where a test file of the suites is today. Any other path is returned as it is."""
-    if not path.name.startswith("test_") or path.exists():
-        return path
-
-    suite = path.parent.resolve()
-    moved = moved_files().get(f"{suite.name}/{path.name}")
-    if moved and (suite.parent / moved).exists():
-        return path.parent / _within_suite(moved)
-    return path
-
-
 def earlier_path(path: Path) -> Path:
     """Returns where a test file of the suites was before it moved. Any other path is returned as it is."""
     text = path.as_posix()
-    for earlier, current in moved_files().items():
+    for earlier, current in _moved_files().items():
         if text.endswith(f"/{current}"):
             return Path(text.removesuffix(current) + earlier)
     return path
 
 
-def current_argument(argument: str, start: Path, suites: Path) -> str:
+def current_argument(argument: str, start: Path) -> str:
     """Returns the current form of ``FILE`` or ``FILE::TEST[PARAMETERS]``, whose path is relative to ``start``.
 
-    An argument outside ``suites``, the folder of the bundled suites, is returned as it is.
+    An argument outside the bundled suites is returned as it is.
     """
     file, separator, test = argument.partition("::")
     path = (start / file).resolve()
+    suites = bundled("suites")
     if not path.is_relative_to(suites):
         return argument
 
     relative = path.relative_to(suites).as_posix()
-    if relative in moved_files():
-        relative = moved_files()[relative]
+    if relative in _moved_files():
+        relative = _moved_files()[relative]
         file = str(Path(file).parent / _within_suite(relative))
 
     name, bracket, parameters = test.partition("[")
-    name = renamed_in(relative).get(name, name)
+    name = _renamed_in(relative).get(name, name)
     return f"{file}{separator}{name}{bracket}{parameters}"
 
 
@@ -102,10 +93,11 @@ def current_node_id(check_id: str, node_id: str) -> str:
     return _replace(node_id, rename.earlier, rename.current) if rename else node_id
 
 
-def earlier_node_id(check_id: str, node_id: str) -> str:
-    """Returns the node id that a collected check had in earlier releases."""
-    rename = renames().get(check_id)
-    return _replace(node_id, rename.current, rename.earlier) if rename else node_id
+def test_names(argument: str) -> list[str]:
+    """Returns the test that ``FILE::TEST[PARAMETERS]`` names, and today's names of the checks that had that name."""
+    name = argument.partition("::")[2].partition("[")[0]
+    renamed = [current.test for earlier, current in renames().values() if earlier.test == name]
+    return [name, *renamed]
 
 
 def _replace(node_id: str, source: NodeName, target: NodeName) -> str:
