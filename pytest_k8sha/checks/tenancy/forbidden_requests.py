@@ -350,19 +350,6 @@ def scope_of(namespaces: Sequence[str]) -> str:
     return "cluster-wide"
 
 
-def forbid_right(
-    judge: Judge,
-    persona: Persona,
-    pair: Pair,
-    namespace: str = "",
-    *,
-    rule: str = "",
-    remedy: str = "",
-) -> None:
-    """Checks by access reviews that the persona lacks the permission, also on named objects. Sends nothing as them."""
-    forbid_rights(judge, [(persona, [namespace])], [pair], rule=rule, remedy=remedy)
-
-
 def forbid_rights(
     judge: Judge,
     questions: Iterable[tuple[Persona, Sequence[str]]],
@@ -373,7 +360,7 @@ def forbid_rights(
     remedy: str = "",
     usual: Mapping[Persona, Collection[str]] = MappingProxyType({}),
 ) -> None:
-    """Like `forbid_right` for many personas and namespaces, with the fewest reviews that prove the result.
+    """Checks that personas lack permissions, with the fewest access reviews that prove it. Sends nothing as them.
 
     Adds one finding for each persona, resource and group of equivalent namespaces. ``named``: also checks objects that
     a rule names. ``usual``: a persona's namespaces in which permissions from Kubernetes' built-in roles are skipped.

@@ -23,11 +23,6 @@ def folder() -> Path:
     return Path(_user_frame().f_code.co_filename).parent
 
 
-def is_polling() -> bool:
-    """Whether `eventually` repeats the call, so that an empty result is expected at first."""
-    return any(is_internal(frame) and frame.f_code.co_name == "eventually" for frame in _frames())
-
-
 def is_direct() -> bool:
     """Whether the user's code has called the current function itself, and not through another function of ours."""
     return not is_internal(sys._getframe(2))  # noqa: SLF001 - documented, despite its name

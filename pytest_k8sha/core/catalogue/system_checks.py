@@ -180,15 +180,6 @@ def omitted(results: Collection[Mapping[str, Any]]) -> list[bool]:
     ]
 
 
-def is_system_absent(check_id: str | None, reason: str) -> bool:
-    """Returns whether the reason of a system's check names a missing kind. Deprecated: use the result's ``cause``."""
-    return (
-        "needs kind:" in reason
-        and "which this cluster does not have" in reason
-        and check_id in checks_by_id()
-    )
-
-
 def third_party_tests(suite: str, module: str) -> dict[str, CheckFunction]:
     """Returns the third-party checks of a suite as test functions of the test module ``module``, by test name.
 

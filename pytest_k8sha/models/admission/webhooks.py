@@ -92,11 +92,6 @@ class Hook:
     def ready(self) -> list[Object]:
         return [p for p in self.pods if is_serving(p)]
 
-    @property
-    def blocks_own_pods(self) -> bool:
-        """Whether the webhook must admit the new pods of its own Service."""
-        return self.judges_pods_of(self)
-
     def judges_pods_of(self, other: Hook) -> bool:
         """Whether this webhook must admit the new pods of ``other``, or may have to."""
         return self.matches(other.startup_requests) is not False

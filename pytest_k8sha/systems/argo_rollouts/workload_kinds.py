@@ -19,10 +19,6 @@ LONG_PAUSE = DAY
 """Seconds for which an Argo Rollout may wait at a step."""
 
 
-def is_rollout(workload: Workload) -> bool:
-    return (workload.group, workload.kind) == (GROUP, KIND)
-
-
 def with_rollouts(workloads: list[Workload], rollouts: Iterable[Object]) -> list[Workload]:
     """The workloads and the Rollouts. A Rollout with a ``workloadRef`` replaces the workload that holds its template;
     it is left out if that workload is missing."""

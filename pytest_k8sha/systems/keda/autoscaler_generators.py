@@ -14,11 +14,9 @@ from pytest_k8sha.extension import (
     redact_text,
 )
 from pytest_k8sha.models.workloads.operators import AutoscalerGenerator
-from pytest_k8sha.models.workloads.scale_to_zero import source_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Object
-    from pytest_k8sha.models.workloads.indexes import Indexes
 
 _KEDA_LABEL = "scaledobject.keda.sh/name"
 
@@ -33,14 +31,6 @@ def scaled_object_name(scaler: Object) -> str:
         if owner.get("kind") == "ScaledObject"
         else labels_of(scaler).get(_KEDA_LABEL, "")
     )
-
-
-def scaled_object(indexes: Indexes, scaler: Object) -> Object | None:
-    """Returns the ScaledObject of an autoscaler; None if it has none, or if the user may not read it."""
-    source = source_of(scaler)
-    if source and source.generator is KEDA:
-        return source.read(indexes)
-    return None
 
 
 def _problems(obj: Object) -> Iterator[Finding]:

@@ -75,9 +75,6 @@ LIFTED_DEADLINE = 90.0
 POD_PORTS = tuple((protocol, port) for port in PORTS for protocol in (TCP, UDP))
 ROUTES = EVERY_ROUTE
 
-OUTSIDERS = 2
-"""The number of nodes that get a pod from the namespace without a tenant."""
-
 
 @dataclass
 class Survey:

@@ -168,7 +168,7 @@ def test_a_forbidden_permission_on_one_named_object_fails():
     _, tenants = server(READS_ONE_SECRET, complete=False)
     judge = Judge()
 
-    forbidden_requests.forbid_right(judge, tenants[0].admin, PAIRS[0], "globex")
+    forbidden_requests.forbid_rights(judge, [(tenants[0].admin, ["globex"])], [PAIRS[0]])
 
     assert "get secrets 'db' in globex" in failure_text(judge)
 
