@@ -25,8 +25,8 @@ from pytest_k8sha.drills.continuity.cluster_facts import is_test_cluster, nodes_
 from pytest_k8sha.drills.continuity.index import entries
 from pytest_k8sha.drills.continuity.index.drills import GONE, REPLACED
 from pytest_k8sha.drills.continuity.period import Period
+from pytest_k8sha.nightly.history.cases import Case, Cases
 from pytest_k8sha.nightly.history.suggestions import as_problems
-from pytest_k8sha.nightly.history.tracker import Case, Tracker
 from pytest_k8sha.results import threshold
 from pytest_k8sha.results.findings import offenders
 from pytest_k8sha.results.merge import merge
@@ -225,7 +225,7 @@ class _ClusterReader:
     """Evaluates the runs of one cluster, oldest first, and follows its problems from night to night."""
 
     def __init__(self, nights: Nights) -> None:
-        self.trackers: dict[bool, Tracker] = {}
+        self.cases: dict[bool, Cases] = {}
         """By whether it is a test cluster, which must close no problem of a cluster in use with the same name."""
         self._nights = nights
         self._previous: NightlyRun | None = None
@@ -258,9 +258,9 @@ class _ClusterReader:
         model = merge(records)
         _evaluate(run, model)
         if run.state == "checked":
-            tracker = self.trackers.setdefault(run.on_test_cluster, Tracker())
-            tracker.add(str(run.day), run.started, model)
-            run.suggestions = _suggestions(tracker)
+            cases = self.cases.setdefault(run.on_test_cluster, Cases())
+            cases.add(str(run.day), run.started, model)
+            run.suggestions = _suggestions(cases)
             for result in model.results:
                 self._nights.check_titles[result.check] = result.title
 
@@ -275,25 +275,25 @@ def _read_cluster(unread: list[NightlyRun], nights: Nights) -> None:
     runs = [reader.read(run) for run in unread]
     nights.runs += runs
 
-    trackers = reader.trackers
-    if len(trackers) > 1:
-        del trackers[True]
+    by_kind = reader.cases
+    if len(by_kind) > 1:
+        del by_kind[True]
         for run in runs:
             if run.on_test_cluster:
                 run.state = "only on a test cluster"
                 run.reason = "it has the name of the cluster in use"
 
-    for tracker in trackers.values():
-        for case in (*tracker.open.values(), *tracker.closed):
-            nights.problems += as_problems(case, tracker.nights)
+    for cases in by_kind.values():
+        for case in (*cases.open.values(), *cases.closed):
+            nights.problems += as_problems(case, cases.nights)
 
 
-def _suggestions(tracker: Tracker) -> list[tuple[str, str]]:
+def _suggestions(cases: Cases) -> list[tuple[str, str]]:
     """Returns the check and the id of each suggestion that the latest night made."""
     pairs = []
-    for case in tracker.open.values():
+    for case in cases.open.values():
         if case.suggestion and case.state in {"open", "worse"}:
-            pairs += [(finding.offender.check, case.id) for finding in case.findings.values()]
+            pairs += [(entry.finding.check, case.id) for entry in case.findings.values()]
     return pairs
 
 

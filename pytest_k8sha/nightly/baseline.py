@@ -1,26 +1,23 @@
-"""Compares a nightly run with the findings of earlier runs.
-
-A finding stays in the baseline until its subject is checked again. So after a night on which a cluster was down, its
-findings are not reported as new.
-"""
+"""Stores the open findings of each cluster between nightly runs, and compares a run with them."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Annotated
 
 from pydantic import BaseModel, Field, ValidationError
 
 from pytest_k8sha.core.errors import EnvironmentFailure
-from pytest_k8sha.results import copies
-from pytest_k8sha.results.findings import Offender, index, match, offenders
-from pytest_k8sha.results.problems import Problem, object_problems, symptoms
-from pytest_k8sha.results.problems.combining import combine_problems
+from pytest_k8sha.results.findings import Offender
 from pytest_k8sha.results.threshold import is_open, unproved
-from pytest_k8sha.results.tracking import hidden_findings
-from pytest_k8sha.results.tracking.compare import by_key, continued, coverage_of
-from pytest_k8sha.results.tracking.hidden_findings import OpenFinding
+from pytest_k8sha.results.tracking.tracker import (
+    Changes,
+    Known,
+    OpenFinding,
+    combined_ids,
+    lasting_uids,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.model import ReportModel, Result
@@ -56,6 +53,44 @@ class ClusterBaseline(BaseModel):
     """The ids of the findings that the last night could not check again for lack of data."""
     combined_ids: dict[str, str] = {}
     """For each of the problems that was listed as a part of another one, the id of that. Only for counting."""
+    selected: list[str] = []
+    """The ids of the findings whose namespace ``--namespace`` named."""
+    absorbed: dict[str, str] = {}
+    """The id of the finding that hides another one, by the id of that."""
+
+    def known(self, model: ReportModel) -> Known:
+        """Returns what the tracker compares a run of the cluster with."""
+        suggestions = set(self.suggestions)
+        hidden = set(self.hidden)
+        selected = set(self.selected)
+        entries = [
+            OpenFinding(
+                finding,
+                self.problem_ids.get(finding.id, finding.id),
+                suggestion=finding.id in suggestions,
+                hidden_by="lacked data" if finding.id in hidden else "",
+                selected=finding.id in selected,
+                absorbed_by=self.absorbed.get(finding.id, ""),
+            )
+            for finding in (*self.findings, *self.accepted)
+        ]
+
+        overflowing = [result for result in model.results if result.name in self.overflow]
+        overflow = {(r.name, r.cluster): self.overflow[r.name] for r in overflowing}
+        return Known(entries, {self.version} - {""}, overflow)
+
+    def keep(self, entries: Collection[OpenFinding]) -> None:
+        """Replaces the findings with those that are open after a run."""
+        accepted = [entry.finding for entry in entries if entry.finding.accepted]
+        self.accepted = [replace(finding, fix=None) for finding in accepted if finding.targets]
+
+        by_id = {entry.finding.id: entry for entry in entries if not entry.finding.accepted}
+        self.findings = [entry.finding for entry in by_id.values()]
+        self.problem_ids = {id_: entry.problem_id for id_, entry in by_id.items()}
+        self.suggestions = [id_ for id_, entry in by_id.items() if entry.suggestion]
+        self.hidden = [id_ for id_, entry in by_id.items() if entry.hidden_by]
+        self.selected = [id_ for id_, entry in by_id.items() if entry.selected]
+        self.absorbed = {id_: e.absorbed_by for id_, e in by_id.items() if e.absorbed_by}
 
 
 class Baseline(BaseModel):
@@ -85,13 +120,13 @@ class Baseline(BaseModel):
 
 
 @dataclass
-class Changes:
+class ClusterChanges:
     """The changes on one cluster in one run. ``baseline`` is what the next run is compared with."""
 
     baseline: ClusterBaseline
     new: list[Offender] = field(default_factory=list)
     unchanged: list[Offender] = field(default_factory=list)
-    resolved: list[Offender] = field(default_factory=list)
+    resolved: list[OpenFinding] = field(default_factory=list)
     unjudged: list[Result] = field(default_factory=list)
     """Results that are inconclusive now, and were not in the previous run."""
     grown: list[Result] = field(default_factory=list)
@@ -118,9 +153,13 @@ class Changes:
         findings = [offender for offender in self.baseline.findings if offender.id not in ids]
         escalated = [offender.id for offender in self.escalated if offender.team in teams]
         suggestions = [*self.baseline.suggestions, *escalated]
-        return self.baseline.model_copy(update={"findings": findings, "suggestions": suggestions})
+        # With the count of its check, a finding would pass for one that an earlier record omitted.
+        checks = {offender.check for offender in self.new if offender.id in ids}
+        overflow = {name: n for name, n in self.baseline.overflow.items() if name not in checks}
+        update = {"findings": findings, "suggestions": suggestions, "overflow": overflow}
+        return self.baseline.model_copy(update=update)
 
-    def without_suggestions(self, checks_with_problems: Collection[str]) -> Changes:
+    def without_suggestions(self, checks_with_problems: Collection[str]) -> ClusterChanges:
         """Returns the changes that count with ``--fail-on problems``."""
         suggestions = set(self.baseline.suggestions)
         new = [offender for offender in self.new if offender.id not in suggestions]
@@ -129,169 +168,42 @@ class Changes:
         return replace(self, new=[*new, *self.escalated], grown=grown, hidden=hidden)
 
 
-def changes(model: ReportModel, before: ClusterBaseline, night: str) -> Changes:
+def changes(model: ReportModel, before: ClusterBaseline, night: str) -> ClusterChanges:
     """Compares the model of one cluster, to which the exceptions were applied, with its baseline."""
     problem = "; ".join([cluster.problem for cluster in model.missing] or unproved(model))
     if not model.verified:
-        return Changes(before, problem=problem)
+        return ClusterChanges(before, problem=problem)
 
-    uid = _lasting_uid(model, default=before.uid)
+    uid = next(iter(lasting_uids(model).values()), before.uid)
     if before.uid and uid != before.uid:  # the name stands for another cluster
         before = ClusterBaseline()
 
-    outcome = Changes(before.model_copy(update={"uid": uid}), problem=problem)
-    _compare_findings(outcome, model, before)
-    _compare_open_results(outcome, model, before)
-    _compare_overflow(outcome, model, before)
+    tracked = Changes(model, before.known(model))
+    baseline = before.model_copy(update={"uid": uid})
+    baseline.keep(tracked.open.values())
+    open_ids = set(baseline.problem_ids.values())
+    baseline.combined_ids = combined_ids(model, before.combined_ids, open_ids)
+
+    # A check that did not run keeps its state.
+    ran = {check for check, _ in tracked.evaluation.results}
+    open_results = [result for result in model.results if is_open(result)]
+    baseline.unjudged = sorted((set(before.unjudged) - ran) | {r.name for r in open_results})
+    baseline.overflow = {name: n for name, n in before.overflow.items() if name not in ran}
+    baseline.overflow |= {name: n for (name, _), n in tracked.overflow.items()}
 
     if not problem:
-        outcome.baseline.night = night
-        outcome.baseline.results = len(model.results)
-        outcome.baseline.version = model.runs[0].tool_version
-    return outcome
+        baseline.night = night
+        baseline.results = len(model.results)
+        baseline.version = model.runs[0].tool_version
 
-
-def problem_ids(found: Iterable[Problem]) -> dict[str, str]:
-    """Returns the id of each finding's problem, by the id of the finding."""
-    return {finding.id: problem.id for problem in found for finding in problem.findings}
-
-
-def _lasting_uid(model: ReportModel, default: str) -> str:
-    """Returns the UID of the cluster, or of a copy's source. A cluster that the run created has a new one each time."""
-    for cluster in model.clusters:
-        if cluster.uids and (not cluster.facts.get("made") or copies.is_twin(cluster.facts)):
-            return cluster.uids[0]
-    return default
-
-
-def _compare_open_results(outcome: Changes, model: ReportModel, before: ClusterBaseline) -> None:
-    """Finds the checks that have become inconclusive. One that did not run keeps its state."""
-    open_results = [result for result in model.results if is_open(result)]
-    outcome.unjudged = [result for result in open_results if result.name not in before.unjudged]
-
-    ran = {result.name for result in (*model.results, *model.absent)}
-    still_open = {result.name for result in open_results}
-    outcome.baseline.unjudged = sorted((set(before.unjudged) - ran) | still_open)
-
-
-def _compare_overflow(outcome: Changes, model: ReportModel, before: ClusterBaseline) -> None:
-    """Compares the counts of the checks that have more findings than a record keeps."""
-    overflowing = [result for result in model.results if result.partly_kept]
-    outcome.grown = [r for r in overflowing if r.failed_subjects > before.overflow.get(r.name, 0)]
-
-    counted = {result.name for result in (*model.results, *model.absent) if not is_open(result)}
-    overflow = {name: count for name, count in before.overflow.items() if name not in counted}
-    for result in overflowing:
-        overflow[result.name] = result.failed_subjects
-    outcome.baseline.overflow = overflow
-
-
-def _compare_findings(outcome: Changes, model: ReportModel, before: ClusterBaseline) -> None:
-    """Sorts the findings into new, unchanged and resolved, and updates those of the baseline."""
-    current = index(offenders(model))
-    upgraded = before.version not in {"", model.runs[0].tool_version}
-    since, absent = _continued(current, before, upgraded=upgraded)
-    tonight = object_problems(model)
-    since = symptoms.first_seen(tonight, before.findings) | since
-
-    for id_, offender in current.items():
-        if offender.accepted:
-            continue  # it leaves the baseline, and is new when its exception ends
-        if id_ in since:
-            outcome.unchanged.append(replace(offender, since=since[id_]))
-        else:
-            outcome.new.append(offender)
-
-    coverages = coverage_of(by_key(model), absent)
-    not_checked: list[Offender] = []
-    for offender in absent:
-        key = offender.check, offender.cluster
-        if not model.missing and coverages[key].is_resolved(offender):
-            outcome.resolved.append(offender)
-        else:
-            not_checked.append(offender)
-
-    baseline = outcome.baseline
-    baseline.findings = [*outcome.new, *outcome.unchanged, *not_checked]
-    baseline.accepted = [replace(o, fix=None) for o in current.values() if o.accepted and o.targets]
-    ids = before.problem_ids | problem_ids(tonight)
-    baseline.problem_ids = {o.id: ids[o.id] for o in baseline.findings if o.id in ids}
-    baseline.combined_ids = _combined_ids(combine_problems(tonight, model), baseline, before)
-    _compare_suggestions(outcome, tonight, before)
-    if not model.missing:  # a lost cluster fails the night by itself
-        _find_hidden(outcome, model, before, not_checked)
-
-
-def _combined_ids(
-    tonight: list[Problem], baseline: ClusterBaseline, before: ClusterBaseline
-) -> dict[str, str]:
-    """Maps the id of each part to that of its problem. A part that was not checked again stays where it was."""
-    still_open = set(baseline.problem_ids.values())
-    ids = {part: whole for part, whole in before.combined_ids.items() if part in still_open}
-    for problem in tonight:
-        ids.pop(problem.id, None)
-        ids.update((part.id, problem.id) for part in problem.parts)
-    return ids
-
-
-def _find_hidden(
-    outcome: Changes, model: ReportModel, before: ClusterBaseline, not_checked: list[Offender]
-) -> None:
-    """Notes the earlier findings that a lack of data hides, or makes look like suggestions."""
-    were_suggestions = set(before.suggestions)
-    were_hidden = set(before.hidden)
-    earlier = {}
-    for offender in before.findings:
-        earlier[offender.id] = OpenFinding(
-            offender,
-            problem_id=before.problem_ids.get(offender.id, offender.id),
-            suggestion=offender.id in were_suggestions,
-            was_hidden=offender.id in were_hidden,
-        )
-
-    baseline = outcome.baseline
-    absent = [earlier[offender.id] for offender in not_checked]
-    demoted = hidden_findings.demoted(earlier.values(), set(baseline.suggestions), model)
-    outcome.hidden = [*hidden_findings.among(absent, model), *demoted]
-    baseline.hidden = [entry.finding.id for entry in outcome.hidden]
-
-    # These stay as they were reported with all data, so that the next night sees the same lack.
-    originals = {entry.finding.id: entry.finding for entry in demoted}
-    baseline.findings = [originals.get(offender.id, offender) for offender in baseline.findings]
-    baseline.suggestions = [id_ for id_ in baseline.suggestions if id_ not in originals]
-
-
-def _compare_suggestions(outcome: Changes, tonight: list[Problem], before: ClusterBaseline) -> None:
-    """Notes which findings belong to suggestions. One that was not checked again stays what it was."""
-    earlier = set(before.suggestions)
-    current = problem_ids(tonight)
-    problem_of = outcome.baseline.problem_ids
-    # The evidence for these was not checked again, as when no copy could be started, so they stay problems.
-    undecided = {problem_of[id_] for id_ in problem_of.keys() - current.keys() - earlier}
-
-    suggestions = set(earlier)
-    suggestions.update(problem_ids(p for p in tonight if p.suggestion and p.id not in undecided))
-    suggestions.difference_update(problem_ids(p for p in tonight if not p.suggestion))
-
-    escalated = earlier - suggestions
-    outcome.escalated = [offender for offender in outcome.unchanged if offender.id in escalated]
-    outcome.baseline.suggestions = [o.id for o in outcome.baseline.findings if o.id in suggestions]
-
-
-def _continued(
-    current: dict[str, Offender], before: ClusterBaseline, *, upgraded: bool
-) -> tuple[dict[str, str], list[Offender]]:
-    """Returns when each finding that is not new was first seen, by id, and the earlier findings that are absent."""
-    earlier = {offender.id: offender for offender in before.findings}
-    since, absent = continued(current, earlier, upgraded=upgraded)
-    if not before.accepted:
-        return since, absent
-
-    # Closing a port can merge an accepted finding with another one. The result continues that other one.
-    matches = match(current.values(), [*before.findings, *before.accepted])
-    for id_, merged in matches.items():
-        unaccepted = [offender for offender in merged if not offender.accepted]
-        if unaccepted and id_ not in since:
-            since[id_] = unaccepted[0].since
-            absent = [offender for offender in absent if offender not in unaccepted]
-    return since, absent
+    return ClusterChanges(
+        baseline,
+        new=tracked.new,
+        unchanged=tracked.unchanged,
+        resolved=tracked.resolved,
+        unjudged=[result for result in open_results if result.name not in before.unjudged],
+        grown=tracked.grown,
+        problem=problem,
+        escalated=tracked.escalated,
+        hidden=tracked.hidden,
+    )

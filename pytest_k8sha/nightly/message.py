@@ -10,7 +10,6 @@ from pytest_k8sha.core import commands
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.notifications.delivery import Notification, with_index
 from pytest_k8sha.nightly import forecasts, safe_fields
-from pytest_k8sha.nightly.baseline import ClusterBaseline, problem_ids
 from pytest_k8sha.results import copies, threshold
 from pytest_k8sha.results.answers import text as answers_text
 from pytest_k8sha.results.answers.questions import is_nothing_broken, run_answers
@@ -32,6 +31,7 @@ from pytest_k8sha.results.terminal import Overview, reference
 from pytest_k8sha.results.tracking import hidden_findings
 
 if TYPE_CHECKING:
+    from pytest_k8sha.nightly.baseline import ClusterBaseline
     from pytest_k8sha.nightly.outcome import NightOutcome
     from pytest_k8sha.results.model import ReportModel, Result
 
@@ -477,7 +477,7 @@ def _totals(outcome: NightOutcome, team: str = "") -> str:
         consequence = ", so every problem is new" if _new_problems(outcome, team) else ""
         return f"No earlier nightly run completed{consequence}."
 
-    tonight = problem_ids(problems(outcome.model))
+    tonight = {f.id: problem.id for problem in problems(outcome.model) for f in problem.findings}
     problem_of: dict[str, str] = {}
     earlier: list[Offender] = []
     resolved: list[Offender] = []
@@ -488,8 +488,8 @@ def _totals(outcome: NightOutcome, team: str = "") -> str:
 
         left_out = new_ids.union(change.baseline.suggestions)
         earlier += [o for o in outcome.unresolved(cluster) if o.id not in left_out]
-        were_suggestions = set(before.suggestions)
-        resolved += [o for o in change.resolved if o.id not in were_suggestions]
+        # A subject that now fails for another cause has not resolved its problem.
+        resolved += [e.finding for e in change.resolved if not e.suggestion and not e.absorbed_by]
     problem_of |= tonight
 
     if team:

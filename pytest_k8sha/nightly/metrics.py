@@ -128,15 +128,18 @@ def _team_samples(
 
     suggestions = set(changes.baseline.suggestions)
     open_ids = {problem_of.get(o.id, o.id) for o in unresolved if o.id not in suggestions}
+    # Equal bindings are several problems with one finding, and the baseline has only one of them.
+    tonight = object_problems(model)
+    open_ids.update(p.id for p in tonight if not p.suggestion and not p.accepted)
     suggestion_ids = labels.keys() - open_ids
     new_ids = {problem_of.get(o.id, o.id) for o in (*changes.new, *changes.escalated)} & open_ids
-    for problem in object_problems(model):
+    for problem in tonight:
         labels[problem.id] = problem.team or UNKNOWN, problem.severity
 
     teams = set(team_names(model))
     teams.update(team for team, _ in labels.values())
     # A team whose last problem is gone needs a zero, so that its alert resolves.
-    teams.update(offender.team or UNKNOWN for offender in changes.resolved)
+    teams.update(entry.finding.team or UNKNOWN for entry in changes.resolved)
 
     for name, ids in (("k8sha_open_problems", open_ids), ("k8sha_new_problems", new_ids)):
         counts = Counter(labels[id_] for id_ in ids)

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha import results as reports
 from pytest_k8sha.core import temporary
 from pytest_k8sha.core.model import PLATFORM
-from pytest_k8sha.nightly.baseline import Baseline, Changes, changes
+from pytest_k8sha.nightly.baseline import Baseline, ClusterChanges, changes
 from pytest_k8sha.nightly.night import SARIF, Night
 from pytest_k8sha.results import threshold
 from pytest_k8sha.results.exceptions import Exceptions, Rule, apply
@@ -22,10 +22,11 @@ from pytest_k8sha.results.model import ReportModel, Selection, severity_rank
 from pytest_k8sha.results.ownership import exposure
 from pytest_k8sha.results.ownership.teams import narrow, select, team_names
 from pytest_k8sha.results.problems import Problem, problems
+from pytest_k8sha.results.shared_values import unchanged
 from pytest_k8sha.results.tracking import hidden_findings
 
 if TYPE_CHECKING:
-    from pytest_k8sha.results.tracking.hidden_findings import OpenFinding
+    from pytest_k8sha.results.tracking.tracker import OpenFinding
 
 
 TEAMS = "teams"
@@ -46,7 +47,7 @@ def _exposes(access: Offender, warning: Offender) -> bool:
     )
 
 
-def _new_findings(by_cluster: dict[str, Changes]) -> list[tuple[str, Offender]]:
+def _new_findings(by_cluster: dict[str, ClusterChanges]) -> list[tuple[str, Offender]]:
     """Returns the new findings with their clusters, the most severe first."""
     findings = []
     for cluster, change in by_cluster.items():
@@ -66,7 +67,7 @@ class NightOutcome:
     night: Night
     model: ReportModel
     models: dict[str, ReportModel]
-    changes: dict[str, Changes]
+    changes: dict[str, ClusterChanges]
     exceptions: Exceptions | None
     rules: list[Rule] = field(default_factory=list)
     level: str = field(default="new", kw_only=True)
@@ -110,7 +111,8 @@ class NightOutcome:
 
         by_cluster = {}
         for name, model in models.items():
-            change = changes(model, night.baseline.of(name), night.name)
+            with unchanged(model):
+                change = changes(model, night.baseline.of(name), night.name)
             change.hidden = hidden_findings.unaccepted(change.hidden, model, rules, applied)
             by_cluster[name] = change
         return cls(night, merged, models, by_cluster, applied, rules)
@@ -170,7 +172,7 @@ class NightOutcome:
         return len(ids)
 
     @cached_property
-    def news(self) -> dict[str, Changes]:
+    def news(self) -> dict[str, ClusterChanges]:
         """The changes to notify about, by cluster. With ``--fail-on problems``, a new suggestion is not among them,
         and a suggestion that has become a problem is."""
         if self.level != "problems":

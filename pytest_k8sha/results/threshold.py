@@ -7,10 +7,9 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Severity, Verdict
 from pytest_k8sha.core.reason_code import ReasonCode
-from pytest_k8sha.core.verdicts.judge import CONTROL
-from pytest_k8sha.results.findings import offenders
 from pytest_k8sha.results.labels import plural
 from pytest_k8sha.results.model import ReportModel, Result, severity_rank
+from pytest_k8sha.results.not_checked.open_results import has_failed_control
 from pytest_k8sha.results.not_checked.open_results import is_open as is_open
 from pytest_k8sha.results.problems import Problem, problems
 from pytest_k8sha.results.tracking.unread import Unread
@@ -101,20 +100,7 @@ def _incomplete(model: ReportModel) -> list[Result]:
 
 
 def _lacks_evidence(result: Result) -> bool:
-    return _has_failed_control(result) or (is_open(result) and Unread(result).has_error())
-
-
-def was_prevented(result: Result) -> bool:
-    """Whether an error, a failed positive control or an unknown requirement kept a check from its subjects."""
-    if not is_open(result):
-        return False
-
-    # A result that ran to its end has an empty text here, and not None.
-    return result.unfinished != "" or _has_failed_control(result)
-
-
-def _has_failed_control(result: Result) -> bool:
-    return any(f.subject == CONTROL for f in result.with_verdict(Verdict.INCONCLUSIVE))
+    return has_failed_control(result) or (is_open(result) and Unread(result).has_error())
 
 
 def unproved(model: ReportModel) -> list[str]:
@@ -138,26 +124,23 @@ def _new(
     model: ReportModel, earlier: ReportModel | None, exceptions: Exceptions | None
 ) -> list[str]:
     """Describes what is new since the earlier record. A modified earlier record is ignored."""
+    from pytest_k8sha.results.ownership.teams import comparable
+    from pytest_k8sha.results.tracking.compare import changes_since, replaced_clusters
+    from pytest_k8sha.results.tracking.tracker import Changes, Known
+
     if earlier is not None and earlier.verified:
-        new_ids, before = _compare(model, earlier)
+        before = comparable(earlier, model)
+        changes = changes_since(model, before)
+        replaced = replaced_clusters(model, before)
+        were_open = {_key(r) for r in before.results if is_open(r) and r.cluster not in replaced}
     else:
-        new_ids = {offender.id for offender in offenders(model) if not offender.accepted}
-        before = {}
+        changes = Changes(model, Known())
+        were_open = set()
 
+    new_ids = {offender.id for offender in changes.new}
     expired = {offender.id for offender, _ in exceptions.expired} if exceptions else set()
-    newly_open = 0
-    grown = 0
-    for result in model.results:
-        previous = before.get(_key(result))
-        was_open = previous is not None and is_open(previous)
-        if is_open(result) and not was_open:
-            newly_open += 1
-
-        # The record omits some of its findings, so only their number can be compared.
-        failed_before = previous.failed_subjects if previous else 0
-        if result.partly_kept and result.failed_subjects > failed_before:
-            grown += 1
-
+    newly_open = sum(is_open(r) and _key(r) not in were_open for r in model.results)
+    grown = len(changes.grown)
     return _counts(
         (len(new_ids - expired), "new finding"),
         (
@@ -172,20 +155,6 @@ def _new(
         ),
         (grown, "check with more findings than before", "checks with more findings than before"),
     )
-
-
-def _compare(
-    model: ReportModel, earlier: ReportModel
-) -> tuple[set[str], dict[tuple[str, str, str], Result]]:
-    """Returns the ids of the new findings, and the earlier results of the clusters that were not replaced."""
-    from pytest_k8sha.results.ownership.teams import comparable
-    from pytest_k8sha.results.tracking.compare import compare
-
-    changes = compare(model, earlier)
-    new_ids = {offender.id for offender in changes.findings_new}
-    results = comparable(earlier, model).results
-    before = {_key(result): result for result in results if result.cluster not in changes.replaced}
-    return new_ids, before
 
 
 def _key(result: Result) -> tuple[str, str, str]:

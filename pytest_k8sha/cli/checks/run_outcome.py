@@ -15,7 +15,7 @@ from pytest_k8sha.core.errors import UsageError
 if TYPE_CHECKING:
     from pytest_k8sha.results.exceptions import Exceptions, Rule
     from pytest_k8sha.results.model import ReportModel
-    from pytest_k8sha.results.tracking.hidden_findings import OpenFinding
+    from pytest_k8sha.results.tracking.tracker import OpenFinding
 
 OTHER_ROWS = 7
 """The rows of the screen that the progress lines and pytest take, and a line of a calling script."""
@@ -56,7 +56,8 @@ class RunOutcome:
         """Sets `hidden`, and updates the open findings of the output folder. ``archived`` is its previous record."""
         from pytest_k8sha.results import load
         from pytest_k8sha.results.tracking import hidden_findings
-        from pytest_k8sha.results.tracking.open_findings import OpenFindings, lasting_uids
+        from pytest_k8sha.results.tracking.open_findings import OpenFindings
+        from pytest_k8sha.results.tracking.tracker import lasting_uids
 
         if not lasting_uids(self.model):
             return

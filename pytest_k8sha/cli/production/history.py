@@ -36,10 +36,11 @@ Outside a store, records that start within 12 hours are one night. A damaged rec
 
 A problem that is not fixed is `open` if the last night found it, even if it is accepted; `worse` if its
 severity rose or it gained a finding; `absorbed` if another problem of the object hides it; or `not
-evaluated`. The problems of a retired cluster stay open while the store has its nights, and so does one whose
-check has nothing left to evaluate. Those of a deleted workload close as `deleted`, or as `fixed` if more than
-50 workloads pass. Time to fix runs from the first night with the problem to the first that shows it fixed;
-problems that were open from the start are counted separately.
+evaluated`. The counts leave out an absorbed problem whose check now fails for another cause, or that has become
+a part of another one. The problems of a retired cluster stay open while the store has its nights, and so do
+those of an existing workload whose check has nothing left to evaluate. Those of a deleted workload close as
+`deleted`, or as `fixed` if more than 50 workloads pass. Time to fix runs from the first night with the problem
+to the first that shows it fixed; problems that were open from the start are counted separately.
 
 These checks prove that a workload survives a fault. Pod: AVL-SRV-003, AVL-SRV-005, and AVL-DBS-002 for the
 StatefulSet with the database's name. Update: AVL-SRV-001. Drain: AVL-NOD-003. Node: AVL-NOD-001, and

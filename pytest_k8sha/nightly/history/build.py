@@ -12,17 +12,18 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError, UsageError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.drills.continuity import drill_record
+from pytest_k8sha.nightly.history.cases import COPY_OF, Case, Cases, Night
 from pytest_k8sha.nightly.history.fault_table.table import Collector
 from pytest_k8sha.nightly.history.model import DAY, Expiry, History, Point
-from pytest_k8sha.nightly.history.reevaluation import COPY_OF
 from pytest_k8sha.nightly.history.suggestions import as_problems
-from pytest_k8sha.nightly.history.tracker import Case, Night, Tracker
 from pytest_k8sha.results import copies
 from pytest_k8sha.results.exceptions import Rule, covering, covering_its_cause
 from pytest_k8sha.results.model import ReportModel, Selection, severity_rank
 from pytest_k8sha.results.ownership import exposure
 from pytest_k8sha.results.ownership.owners import Owners
 from pytest_k8sha.results.ownership.teams import narrow
+from pytest_k8sha.results.shared_values import unchanged
+from pytest_k8sha.results.tracking.tracker import combined_ids
 
 if TYPE_CHECKING:
     from datetime import date, datetime
@@ -40,10 +41,12 @@ class _LatestTeams:
         self._objects: dict[tuple[str, str], str] = {}
         self._namespaces: dict[tuple[str, str], str] = {}
 
-    def add(self, model: ReportModel, tracker: Tracker) -> None:
+    def add(self, model: ReportModel, all_cases: Cases) -> None:
         """Remembers the teams of one night. They replace those of earlier nights."""
         self._objects.update(
-            ((case.cluster, case.object), case.team) for case in tracker.open.values() if case.team
+            ((case.cluster, case.object), case.team)
+            for case in all_cases.open.values()
+            if case.team
         )
         for view in model.clusters:
             owners = Owners.of(view.facts)
@@ -74,22 +77,25 @@ def build(
 
     Raises `UsageError` for a team or namespace that no record has.
     """
-    tracker = Tracker()
+    all_cases = Cases()
     collector = Collector()
     owners = _LatestTeams()
     now = clock.wall()
     selection = Selection.of(teams, namespaces)
     copy_notice = ""
+    combined: dict[str, str] = {}
     for night, model in sources.load():
         before_night()
         _add_exposures(model, selection)
-        tracker.add(night.name, night.started, model)
+        with unchanged(model):
+            all_cases.add(night.name, night.started, model)
+            combined = combined_ids(model, combined, {id_ for _, id_ in all_cases.open})
         collector.add_run(model)
         copy_notice = copies.notice(model) or copy_notice
-        owners.add(model, tracker)
+        owners.add(model, all_cases)
     _add_drills(collector, sources)
 
-    cases = [*tracker.open.values(), *tracker.closed]
+    cases = [*all_cases.open.values(), *all_cases.closed]
     for case in cases:
         case.team = case.team or owners.of(case.cluster, case.namespace, case.object)
 
@@ -104,21 +110,22 @@ def build(
 
     history = History(
         today=now.date(),
-        points=_points(tracker.nights, cases, now),
+        points=_points(all_cases.nights, cases, now),
         open=open_cases,
         closed=closed_cases,
         faults=collector.table(owners.of_workload, is_selected),
         teams=tuple(teams),
         namespaces=tuple(namespaces),
-        hidden=len(tracker.open) - len(open_cases),
+        hidden=len(all_cases.open) - len(open_cases),
         expiry_days=expiry_days,
         notes=sources.notes,
         copy_notice=copy_notice,
+        combined_ids=combined,
     )
     if exceptions:
         _apply_exceptions(history, *exceptions)
 
-    history.without_suggestions = _without_suggestions(history, tracker, now)
+    history.without_suggestions = _without_suggestions(history, all_cases, now)
     return history
 
 
@@ -131,21 +138,21 @@ def _open_and_closed(cases: list[Case], now: datetime) -> tuple[list[Case], list
     return open_cases, closed_cases
 
 
-def _without_suggestions(history: History, tracker: Tracker, now: datetime) -> History:
+def _without_suggestions(history: History, all_cases: Cases, now: datetime) -> History:
     """Returns the history of the problems alone, with the number of open suggestions."""
     cases = []
     accepted = {}
     for case in (*history.open, *history.closed):
-        for period in as_problems(case, tracker.nights):
+        for period in as_problems(case, all_cases.nights):
             cases.append(period)
             if period.findings and case in history.accepted:
                 accepted[period] = history.accepted[case]
 
     open_cases, closed_cases = _open_and_closed(cases, now)
-    all_open = sum(not case.suggestion for case in tracker.open.values())
+    all_open = sum(not case.suggestion for case in all_cases.open.values())
     return replace(
         history,
-        points=_points(tracker.nights, cases, now),
+        points=_points(all_cases.nights, cases, now),
         open=open_cases,
         closed=closed_cases,
         hidden=all_open - len(open_cases),
@@ -204,10 +211,10 @@ def _points(nights: list[Night], cases: list[Case], now: datetime) -> list[Point
     for case in cases:
         previous = None
         for index, mark in case.changes:
-            if previous:
-                steps[index][case.team, *previous] -= 1
-            if mark:
-                steps[index][case.team, *mark] += 1
+            if previous and previous.counted:
+                steps[index][case.team, previous.severity, previous.evaluated] -= 1
+            if mark and mark.counted:
+                steps[index][case.team, mark.severity, mark.evaluated] += 1
             previous = mark
 
         first_night, _ = case.changes[0]
@@ -234,7 +241,7 @@ def _apply_exceptions(history: History, path: Path, rules: list[Rule]) -> None:
     """Marks the accepted problems, and lists the exceptions that expire. An accepted problem is still open."""
     history.exceptions_file = str(path)
     by_check = grouped((rule.check, rule) for rule in rules)
-    offenders = (finding.offender for case in history.open for finding in case.findings.values())
+    offenders = (entry.finding for case in history.open for entry in case.findings.values())
     peers = grouped(((offender.check, offender.cluster), offender) for offender in offenders)
 
     # Both are by the `id` of an exception, which is not hashable.
@@ -267,7 +274,7 @@ def _exceptions_of(
 ) -> Iterator[list[Rule]]:
     """Yields the exceptions that cover each finding of a case."""
     uid = case.uid.removeprefix(COPY_OF)
-    findings = [finding.offender for finding in case.findings.values()]
+    findings = [entry.finding for entry in case.findings.values()]
     direct = {}
     for finding in findings:
         # An exception for a problem has no check.

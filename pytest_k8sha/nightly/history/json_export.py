@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
+    from pytest_k8sha.nightly.history.cases import Case
     from pytest_k8sha.nightly.history.fault_table.table import Cell, Row
     from pytest_k8sha.nightly.history.model import Expiry, FixTimes, History, Point
-    from pytest_k8sha.nightly.history.tracker import Case
 
 
 def as_json(history: History) -> dict[str, Any]:

@@ -15,8 +15,8 @@ from pytest_k8sha.results.labels import plural
 from pytest_k8sha.results.model import SEVERITIES, severity_rank
 
 if TYPE_CHECKING:
+    from pytest_k8sha.nightly.history.cases import Case
     from pytest_k8sha.nightly.history.fault_table.table import FaultTable
-    from pytest_k8sha.nightly.history.tracker import Case
     from pytest_k8sha.results.exceptions import Rule
 
 DAY = timedelta(days=1)
@@ -139,6 +139,15 @@ class History:
     """The number of open suggestions that it leaves out."""
     without_suggestions: History | None = None
     """The same history with only the problems. The page and the terminal show it, and JSON has both kinds."""
+    combined_ids: dict[str, str] = field(default_factory=dict)
+    """The id of the problem under which the last night lists a part, by the id of the part."""
+
+    @property
+    def listed(self) -> list[list[Case]]:
+        """The parts of each open problem, as the report of the last night combines them."""
+        counted = [case for case in self.open if case.counted]
+        by_id = grouped((self.combined_ids.get(case.id, case.id), case) for case in counted)
+        return list(by_id.values())
 
     @property
     def nights(self) -> list[Point]:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from datetime import datetime
 
-    from pytest_k8sha.nightly.history.tracker import Case, Night
+    from pytest_k8sha.nightly.history.cases import Case, Night
 
 
 def as_problems(case: Case, nights: Sequence[Night]) -> Iterator[Case]:

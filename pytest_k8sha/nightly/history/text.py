@@ -9,8 +9,8 @@ from pytest_k8sha.results.labels import listed, plural
 from pytest_k8sha.results.ownership.owners import UNKNOWN
 
 if TYPE_CHECKING:
+    from pytest_k8sha.nightly.history.cases import Case
     from pytest_k8sha.nightly.history.model import Expiry, FixTimes, History
-    from pytest_k8sha.nightly.history.tracker import Case
 
 
 def team(name: str) -> str:
@@ -33,11 +33,12 @@ def headline(history: History) -> str:
     """Returns a text such as ``12 open problems, 2 critical``."""
     if not history.nights:
         return "No night has data"
-    critical = sum(case.severity == "critical" for case in history.open)
+    listed = history.listed
+    critical = sum(any(case.severity == "critical" for case in parts) for parts in listed)
     suffix = f", {critical:,} critical" if critical else ""
     if history.suggestions:
         suffix += f"; {plural(history.suggestions, 'suggestion')}"
-    return plural(len(history.open), "open problem") + suffix
+    return plural(len(listed), "open problem") + suffix
 
 
 def period(history: History) -> str:
@@ -76,6 +77,7 @@ def states(history: History) -> str:
     counts = {
         "got worse": history.count("worse"),
         "hidden by another problem": history.count("absorbed"),
+        "counted with another that has the same remedy": sum(len(p) - 1 for p in history.listed),
         "no longer evaluated": history.count("not evaluated"),
         "accepted": len(history.accepted),
     }

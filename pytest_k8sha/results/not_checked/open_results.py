@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.reason_code import ReasonCode
+from pytest_k8sha.core.verdicts.judge import CONTROL
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.model import Result
@@ -21,6 +22,20 @@ def is_open(result: Result) -> bool:
         return _has_unknown_requirement(result)
 
     return result.verdict is Verdict.INCONCLUSIVE
+
+
+def was_prevented(result: Result) -> bool:
+    """Whether an error, a failed positive control or an unknown requirement kept a check from its subjects."""
+    if not is_open(result):
+        return False
+
+    # A result that ran to its end has an empty text here, and not None.
+    return result.unfinished != "" or has_failed_control(result)
+
+
+def has_failed_control(result: Result) -> bool:
+    """Whether the positive control of a check failed, so that the check proves nothing."""
+    return any(f.subject == CONTROL for f in result.with_verdict(Verdict.INCONCLUSIVE))
 
 
 def _has_unknown_requirement(result: Result) -> bool:

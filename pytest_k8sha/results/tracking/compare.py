@@ -5,17 +5,22 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Iterator
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.results.findings import Offender, foreign_clusters, index, match, offenders
+from pytest_k8sha.results.findings import Offender, foreign_clusters, index, offenders
 from pytest_k8sha.results.model import ReportModel, Result, severity_rank, together
 from pytest_k8sha.results.ownership.teams import comparable
-from pytest_k8sha.results.problems import object_problems, symptoms
 from pytest_k8sha.results.sections.timeline import Timeline, called, measured
-from pytest_k8sha.results.tracking.coverage import Coverage
+from pytest_k8sha.results.tracking.evaluation import Evaluation, by_key
+from pytest_k8sha.results.tracking.tracker import (
+    Changes,
+    Known,
+    OpenFinding,
+    overflow_of,
+    versions_of,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.fields import Pair
@@ -28,8 +33,6 @@ _GOOD = {Verdict.PASSED: 2, Verdict.INCONCLUSIVE: 1, Verdict.NOT_EVALUATED: 1, V
 SLACK = 1.1
 """Differences of less than 10% are ignored, because machines vary that much from day to day."""
 
-Key = tuple[str, str]
-"""The name of a check, and a cluster."""
 Name = tuple[str, str, str, str, str, int]
 """Identifies a metric: check, cluster, subject, metric name, test parameters and occurrence."""
 
@@ -135,36 +138,31 @@ def compare(now: ReportModel, before: ReportModel) -> Comparison:
     return comparison
 
 
-def _compare_findings(comparison: Comparison, now: ReportModel, before: ReportModel) -> None:
-    """Sorts the findings into new, known and gone."""
+def changes_since(now: ReportModel, before: ReportModel) -> Changes:
+    """Tracks the findings of a report from those of an earlier one, which has the same filter."""
     foreign = foreign_clusters(now) | foreign_clusters(before)
-    comparison.replaced = _replaced_clusters(now, before, foreign)
-    old = index(o for o in offenders(before, foreign) if o.cluster not in comparison.replaced)
-    new = index(offenders(now, foreign))
+    replaced = replaced_clusters(now, before)
+    earlier = Evaluation(before)
 
-    upgraded = {run.tool_version for run in now.runs} != {run.tool_version for run in before.runs}
-    since, absent = continued(new, old, upgraded=upgraded)
-    if new.keys() - since.keys():  # one of these may only be a symptom of an earlier finding
-        since = symptoms.first_seen(object_problems(now), old.values()) | since
-
-    results = by_key(now)
-    earlier_results = by_key(before)
-    for id_, offender in new.items():
-        if offender.accepted:
-            continue
-        if id_ in since:
-            comparison.findings_known.append(replace(offender, since=since[id_]))
-        elif not _may_hold(earlier_results.get((offender.check, offender.cluster), []), results):
-            comparison.findings_new.append(offender)
-
-    coverage = coverage_of(results, absent)
-    comparison.findings_gone = [o for o in absent if coverage[o.check, o.cluster].judged(o)]
-    for group in (comparison.findings_new, comparison.findings_gone, comparison.findings_known):
-        group.sort(key=_most_severe_first)
+    findings = index(o for o in offenders(before, foreign) if o.cluster not in replaced)
+    entries = [OpenFinding(o, selected=earlier.is_selected(o)) for o in findings.values()]
+    results = {key: of_check for key, of_check in earlier.results.items() if key[1] not in replaced}
+    known = Known(entries, versions_of(before), overflow_of(results))
+    return Changes(now, known, offenders(now, foreign))
 
 
-def _replaced_clusters(now: ReportModel, before: ReportModel, foreign: set[str]) -> list[str]:
+def _compare_findings(comparison: Comparison, now: ReportModel, before: ReportModel) -> None:
+    changes = changes_since(now, before)
+    comparison.replaced = replaced_clusters(now, before)
+    comparison.findings_new = sorted(changes.new, key=_most_severe_first)
+    comparison.findings_known = sorted(changes.unchanged, key=_most_severe_first)
+    gone = [entry.finding for entry in changes.resolved]
+    comparison.findings_gone = sorted(gone, key=_most_severe_first)
+
+
+def replaced_clusters(now: ReportModel, before: ReportModel) -> list[str]:
     """Returns the names that stood for another cluster before. A cluster that a run creates always has a new UID."""
+    foreign = foreign_clusters(now) | foreign_clusters(before)
     earlier_uids = {cluster.name: set(cluster.uids) for cluster in before.clusters}
     replaced = []
     for cluster in now.clusters:
@@ -181,66 +179,6 @@ def _replaced_clusters(now: ReportModel, before: ReportModel, foreign: set[str])
 
 def _most_severe_first(item: Change | Offender) -> tuple[int, str, str]:
     return -severity_rank(item.severity), item.check, item.cluster
-
-
-def continued(
-    new: dict[str, Offender], old: dict[str, Offender], *, upgraded: bool
-) -> tuple[dict[str, str], list[Offender]]:
-    """Returns when each ``new`` finding that is also in ``old`` was first seen, by id, and the ``old`` findings that
-    ``new`` lacks. ``upgraded`` means that another version of this package stored the old findings."""
-    matches = match(new.values(), old.values())
-    matched = {offender.id for earlier in matches.values() for offender in earlier}
-    absent = {
-        id_: offender for id_, offender in old.items() if id_ not in matched and id_ not in new
-    }
-    since = {id_: earlier[0].since for id_, earlier in matches.items()}
-    if upgraded:
-        uncoded = {
-            id_: offender
-            for id_, offender in new.items()
-            if not offender.code and id_ not in matches
-        }
-        for id_, offender in reworded(uncoded, absent).items():
-            if id_ in absent:
-                since[offender.id] = absent.pop(id_).since
-    return since, list(absent.values())
-
-
-def reworded(new: dict[str, Offender], old: dict[str, Offender]) -> dict[str, Offender]:
-    """Returns the findings without a cause code, keyed by the ids of earlier findings for the same subjects."""
-    by_subject = {(o.check, o.cluster, o.name): id_ for id_, o in old.items() if id_ not in new}
-    rekeyed = {}
-    for id_, offender in new.items():
-        if id_ not in old:
-            id_ = by_subject.pop((offender.check, offender.cluster, offender.name), id_)
-        rekeyed[id_] = offender
-    return rekeyed
-
-
-def _may_hold(earlier: list[Result], results: dict[Key, list[Result]]) -> bool:
-    """Whether a truncated earlier record may have omitted a finding: true unless the number of findings has grown."""
-    if not any(result.partly_kept for result in earlier):
-        return False
-    today = results[earlier[0].name, earlier[0].cluster]
-    return sum(r.failed_subjects for r in today) <= sum(r.failed_subjects for r in earlier)
-
-
-def judged_again(offender: Offender, results: list[Result]) -> bool:
-    """Whether the subject of an earlier finding was checked again. Inconclusive, skipped or truncated results do not
-    count."""
-    return Coverage(results).judged(offender)
-
-
-def coverage_of(results: dict[Key, list[Result]], findings: list[Offender]) -> dict[Key, Coverage]:
-    """Returns the coverage of each check and cluster that one of the findings belongs to."""
-    return {key: Coverage(results.get(key, [])) for key in {(o.check, o.cluster) for o in findings}}
-
-
-def by_key(model: ReportModel) -> dict[Key, list[Result]]:
-    """Returns the results by check and cluster, including those of systems that are absent."""
-    return grouped(
-        ((result.name, result.cluster), result) for result in (*model.results, *model.absent)
-    )
 
 
 def _compare_verdicts(

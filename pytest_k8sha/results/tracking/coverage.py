@@ -9,9 +9,9 @@ from pytest_k8sha.core import text_subjects
 from pytest_k8sha.core.finding import NOT_APPLICABLE
 from pytest_k8sha.core.model import PLATFORM, ObjectRef, Verdict
 from pytest_k8sha.core.upgrade import finding_texts
-from pytest_k8sha.results import connections, copies
+from pytest_k8sha.results import connections
 from pytest_k8sha.results.findings import Offender, stable
-from pytest_k8sha.results.not_checked.open_results import is_open
+from pytest_k8sha.results.not_checked.open_results import has_failed_control
 from pytest_k8sha.results.tracking.unread import Unread
 
 if TYPE_CHECKING:
@@ -40,10 +40,15 @@ def with_objects(findings: Iterable[Finding]) -> list[tuple[ObjectRef, Finding]]
     return pairs
 
 
-def _is_complete(result: Result) -> bool:
-    """Whether a check finished with a verdict, and the record has all of its findings."""
-    has_verdict = result.verdict in _JUDGED or result.inconclusive_accepted
-    return has_verdict and all_kept(result) and not result.unfinished
+def _obstacle(result: Result) -> str:
+    """Returns why a result cannot show a fix. Empty if it has a verdict, and the record has all of its findings."""
+    if result.verdict not in _JUDGED and not result.inconclusive_accepted:
+        return f"{result.name} was {result.verdict}: {result.reason}".removesuffix(": ")
+    if not all_kept(result):
+        return f"the record does not have all findings of {result.name}"
+    if result.unfinished or has_failed_control(result):
+        return f"{result.name} did not finish"
+    return ""
 
 
 def _namespace_limit(results: list[Result]) -> list[str]:
@@ -64,17 +69,17 @@ def _is_only_prediction(result: Result) -> bool:
     return result.on_copy and (result.impact != "observe" or result.verdict not in _JUDGED)
 
 
-def _has_nothing_to_check(result: Result) -> bool:
-    """Whether a check is not evaluated because its objects are gone, and not because it could not run."""
-    return result.verdict is Verdict.NOT_EVALUATED and not is_open(result) and not result.unfinished
-
-
 class Coverage:
     """Says which subjects one check evaluated on one cluster, given its results."""
 
     def __init__(self, results: list[Result]) -> None:
-        self.complete = bool(results) and all(map(_is_complete, results))
+        self.obstacle = next(filter(None, map(_obstacle, results)), "")
+        """Why its results cannot show a fix."""
+        self.complete = bool(results) and not self.obstacle
         """The check finished with a verdict, and the record has all of its findings."""
+        self.failed_without_subject = any(
+            r.verdict is Verdict.FAILED and not r.with_verdict(Verdict.FAILED) for r in results
+        )
         self.namespaces = _namespace_limit(results)
         """The namespaces that ``--namespace`` limited the check to; empty without a limit."""
         self.unjudged: set[str] = set()
@@ -87,7 +92,6 @@ class Coverage:
             for finding in result.findings:
                 self._add(finding)
 
-        self._results = results
         self._unread = [Unread(result) for result in results]
         self._filtered_out = any(result.left_out for result in results)
         self._unproved = any(map(_is_only_prediction, results))
@@ -162,19 +166,6 @@ class Coverage:
     def judged(self, offender: Offender) -> bool:
         """Whether the subject of an earlier finding was checked again."""
         return (self.complete and not self.left_out(offender)) or self.is_exempt(offender)
-
-    def is_resolved(self, offender: Offender) -> bool:
-        """Whether the results show that an earlier finding, which they lack, is gone."""
-        if self.judged(offender):
-            return True
-
-        # Without a copy, it says nothing about the cluster. With one, it has counted what it found there.
-        had_copy = any(result.measures for result in self._results)
-        if offender.check.startswith(copies.REHEARSALS) and not had_copy:
-            return False
-
-        has_no_objects = bool(self._results) and all(map(_has_nothing_to_check, self._results))
-        return has_no_objects and not self.left_out(offender)
 
 
 def _names(offender: Offender) -> set[str]:

@@ -1,99 +1,21 @@
-"""Finds the earlier findings that a run lacks only because it could not read enough. They still fail it.
-
-A finding is not hidden if the user left out its check or namespace, or if the check read its subject and skipped it.
-"""
+"""Accepts and describes the earlier findings that a lack of data hides. They still fail a run."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.reason_code import ReasonCode
-from pytest_k8sha.results import threshold
-from pytest_k8sha.results.findings import INCONCLUSIVE, Offender, foreign_clusters, identify
-from pytest_k8sha.results.labels import listed, plural
+from pytest_k8sha.results.findings import INCONCLUSIVE, foreign_clusters, identify
+from pytest_k8sha.results.labels import plural
 from pytest_k8sha.results.model import severity_rank
 from pytest_k8sha.results.problems import symptoms
-from pytest_k8sha.results.tracking.compare import by_key, coverage_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.exceptions import Exceptions, Rule
-    from pytest_k8sha.results.model import ReportModel, Result
-    from pytest_k8sha.results.tracking.coverage import Coverage
-
-_ATTEMPTED = {None, ReasonCode.FINDINGS, ReasonCode.REQUIREMENT_UNKNOWN, ReasonCode.OTHER}
-"""With any other code, the options of the run kept the check from running."""
-
-
-@dataclass(frozen=True)
-class OpenFinding:
-    """A finding that no run has shown to be fixed."""
-
-    finding: Offender
-    problem_id: str
-    suggestion: bool = False
-    hidden_by: str = ""
-    """Why the latest run could not check it again. Empty if it is not hidden."""
-    was_hidden: bool = False
-    """Whether the run before that could not either."""
-
-    def __str__(self) -> str:
-        finding = self.finding
-        return f"{finding.subject or finding.check} on {finding.cluster}: {finding.check} {self.hidden_by}"
-
-    def fails(self, level: str) -> bool:
-        """Whether it counts at a level of ``--fail-on`` while it is hidden."""
-        if level == "new":
-            return not self.was_hidden
-        if level == "problems":
-            return not self.suggestion
-        if level == "any" or not self.finding.severity:
-            return True
-        return severity_rank(self.finding.severity) >= severity_rank(level)
-
-
-def among(absent: Sequence[OpenFinding], model: ReportModel) -> list[OpenFinding]:
-    """Returns the hidden ones among the earlier findings that a run lacks, each with the reason."""
-    results = by_key(model)
-    coverages = coverage_of(results, [entry.finding for entry in absent])
-
-    hidden = []
-    for entry in absent:
-        key = entry.finding.check, entry.finding.cluster
-        reason = _reason(entry.finding, results.get(key, []), coverages[key])
-        if reason:
-            hidden.append(replace(entry, hidden_by=reason))
-    return hidden
-
-
-def demoted(
-    earlier: Iterable[OpenFinding], suggestion_ids: set[str], model: ReportModel
-) -> list[OpenFinding]:
-    """Returns the findings of problems that look like suggestions for lack of data.
-
-    For example, a missing budget is a problem for the backend of an Ingress, but only while Ingresses can be listed.
-    """
-    candidates = [e for e in earlier if not e.suggestion and e.finding.id in suggestion_ids]
-    return among(candidates, model)
-
-
-def _reason(finding: Offender, results: list[Result], coverage: Coverage) -> str:
-    results = [result for result in results if result.reason_code in _ATTEMPTED]
-    if not results or not coverage.includes(finding):
-        return ""
-    if coverage.judged(finding) or coverage.has_passed(finding):
-        return ""
-
-    lost = coverage.lost_since(finding)
-    if lost:
-        return f"could not read {listed(lost, 3)}"
-    if coverage.is_inconclusive(finding):
-        return "is inconclusive for it"
-    if any(map(threshold.was_prevented, results)):
-        return "did not finish"
-    return ""
+    from pytest_k8sha.results.model import ReportModel
+    from pytest_k8sha.results.tracking.tracker import OpenFinding
 
 
 def unaccepted(

@@ -10,7 +10,7 @@ import pytest
 
 from pytest_k8sha.core.finding import NOT_APPLICABLE
 from pytest_k8sha.nightly.baseline import ClusterBaseline, changes
-from pytest_k8sha.nightly.history.tracker import Tracker
+from pytest_k8sha.nightly.history.cases import Cases
 from pytest_k8sha.results import exceptions, load
 from pytest_k8sha.results.findings import identify, offenders
 from pytest_k8sha.results.problems import problems
@@ -70,10 +70,10 @@ def into_shop(findings):
 
 
 def history(*models):
-    tracker = Tracker()
+    cases = Cases()
     for day, model in enumerate(models):
-        tracker.add(f"n{day}", START + timedelta(days=day), model)
-    return tracker
+        cases.add(f"n{day}", START + timedelta(days=day), model)
+    return cases
 
 
 # --- other tenants ----------------------------------------------------------------------------------------------------

@@ -213,7 +213,7 @@ def test_the_nightly_baseline_resolves_the_findings_of_a_removed_system() -> Non
         [record_of(result("passed"), result("not evaluated", "AVL-WID-001", cause=SYSTEM_ABSENT))]
     )
     outcome = changes(removed, changes(failed, ClusterBaseline(), "1").baseline, "2")
-    assert ([offender.check for offender in outcome.resolved], outcome.baseline.findings) == (
+    assert ([entry.finding.check for entry in outcome.resolved], outcome.baseline.findings) == (
         ["AVL-WID-001"],
         [],
     )

@@ -18,7 +18,7 @@ from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.models.rbac import access
 from pytest_k8sha.nightly.baseline import ClusterBaseline, changes
-from pytest_k8sha.nightly.history.tracker import Tracker
+from pytest_k8sha.nightly.history.cases import Cases
 from pytest_k8sha.results import load
 from pytest_k8sha.results.exceptions import apply, rule_for
 from pytest_k8sha.results.findings import offenders
@@ -406,10 +406,10 @@ def record_of(store, day, run):
 
 def states_in_history(store, *runs):
     """Returns the state of each open problem after these nights, and whether it appeared after the first."""
-    tracker = Tracker()
+    cases = Cases()
     for day, run in enumerate(runs):
-        tracker.add(f"n{day}", START + timedelta(days=day), load([record_of(store, day, run)]))
-    return {(case.state, case.new) for case in tracker.open.values()}
+        cases.add(f"n{day}", START + timedelta(days=day), load([record_of(store, day, run)]))
+    return {(case.state, case.new) for case in cases.open.values()}
 
 
 def test_a_rule_for_a_pod_that_was_not_isolated_is_neither_new_nor_worse(tmp_path):
