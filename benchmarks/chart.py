@@ -16,7 +16,7 @@ import tempfile
 from functools import partial
 from pathlib import Path
 
-from pytest_k8sha.cli.charts.command import DEFAULT_CLUSTER
+from pytest_k8sha.cli.charts.chart import DEFAULT_CLUSTER
 from pytest_k8sha.clusters.providers.local.egress import _EGRESS
 from pytest_k8sha.core.clock import Deadline
 from pytest_k8sha.core.runtime import processes

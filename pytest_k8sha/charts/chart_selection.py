@@ -6,10 +6,10 @@ import os
 from collections.abc import Sequence
 from pathlib import Path
 
-from pytest_k8sha.cli.options import OUT
-from pytest_k8sha.cli.project.repository import SKIPPED, is_searched
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.git.git_history import MAIN_BRANCHES, Repository
+from pytest_k8sha.core.git.searched_folders import SKIPPED, is_searched
+from pytest_k8sha.runs.inputs import OUT
 from pytest_k8sha.systems.helm.releases import (
     chart_file,
     chart_inputs,

@@ -17,11 +17,8 @@ import click
 
 from pytest_k8sha import __version__
 from pytest_k8sha.core.errors import K8shaError, describe
+from pytest_k8sha.core.exit_codes import INTERRUPTED
 from pytest_k8sha.core.text import printable_json
-
-INTERRUPTED = 130
-NOTHING_EVALUATED = 5
-"""The same code that pytest returns when it collects no test."""
 
 COMMANDS = {
     "init": ("project.init", "Write a first test and a CI workflow for a repository."),

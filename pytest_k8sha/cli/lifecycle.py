@@ -16,6 +16,7 @@ from pytest_k8sha.cli import console, options
 from pytest_k8sha.core import commands, durations
 from pytest_k8sha.core.errors import K8shaError, UsageError
 from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.runs import inputs
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.base import ClusterState, Progress
@@ -36,7 +37,7 @@ def up(cluster: tuple[str, ...], fleet: Path | None, *, as_json: bool) -> None:
     """
     with console.working("creating clusters") as progress:
         provisioner = _provisioner(progress)
-        spec = options.read_fleet(cluster, fleet, provisioner.registry)
+        spec = inputs.read_fleet(cluster, fleet, provisioner.registry)
         states = _create_kept(provisioner, spec, progress)
 
     if cluster or fleet:

@@ -7,23 +7,16 @@ from collections.abc import Callable, Iterable
 from contextlib import nullcontext
 from functools import wraps
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 import click
 
 from pytest_k8sha.cli.app import DEBUG, JSON
 from pytest_k8sha.core.durations import DAY, seconds_or_number
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.runs.inputs import EXCEPTIONS, OUT
 
-if TYPE_CHECKING:
-    from pytest_k8sha.clusters.providers.registry import Registry
-    from pytest_k8sha.clusters.spec import FleetSpec
-    from pytest_k8sha.results.exceptions import Rule
-
-OUT = Path("k8sha-out")
 FAIL_ON = ("new", "problems", "critical", "high", "any")
-EXCEPTIONS = Path("exceptions.yaml")
 
 
 class Duration(click.types.FloatParamType):
@@ -267,6 +260,12 @@ def api_only[F: Callable[..., Any]](function: F) -> F:
     )(cast("F", command))
 
 
+def skip[F: Callable[..., Any]](note: str = "") -> Callable[[F], F]:
+    """Returns the decorator that adds ``--skip``, as ``skip`` (a tuple). ``note`` is a sentence for its help."""
+    text = " ".join(filter(None, ["A check to skip.", note, "Repeatable."]))
+    return click.option("--skip", multiple=True, metavar="ID[,ID]", help=text)
+
+
 def standby[F: Callable[..., Any]](function: F) -> F:
     """Adds ``--standby``, as ``standby`` (a tuple)."""
     return click.option(
@@ -302,30 +301,3 @@ def suites(values: Iterable[str]) -> list[str]:
         if name not in SUITES.values():
             raise UsageError("unknown suite", value=name, allowed=SUITES.values())
     return names or list(SUITES.values())
-
-
-def read_exceptions(path: Path | None) -> tuple[Path, list[Rule]] | None:
-    """Returns the exceptions file and its accepted findings, or None without a file. Raises `FileProblems`."""
-    if not path and not EXCEPTIONS.exists():
-        return None
-    from pytest_k8sha.results.exceptions import read
-
-    return path or EXCEPTIONS, read(path or EXCEPTIONS)
-
-
-def demo_fleet() -> Path:
-    """Returns the default fleet file: ``east`` is configured correctly, ``west`` has isolation flaws."""
-    return bundled("fixtures", "fleets", "demo.yaml")
-
-
-def read_fleet(cluster: tuple[str, ...], fleet: Path | None, registry: Registry) -> FleetSpec:
-    """Returns the fleet that the options describe, or the demo fleet. Raises `UsageError` and `FileProblems`."""
-    from pytest_k8sha.clusters import spec
-    from pytest_k8sha.models.tenants.tenancy_models.registry import Models
-
-    if cluster and fleet:
-        raise UsageError("--cluster and --fleet are mutually exclusive")
-    if cluster:
-        return spec.from_options(cluster, registry, Models())
-
-    return spec.from_file(fleet or demo_fleet(), registry, Models())

@@ -78,7 +78,6 @@ class WhatIf:
     def pytest_options(self) -> list[str]:
         values = {"change": self.change, "base": self.base, "upgrade": self.upgrade}
         return [
-            "--k8sha-whatif",
             *(f"--k8sha-lose={selector}" for selector in self.lose),
             *(f"--k8sha-drain={selector}" for selector in self.drain),
             *(f"--k8sha-dependencies={path}" for path in self.dependencies),

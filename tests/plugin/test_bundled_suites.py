@@ -8,14 +8,14 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha import Impact, Severity
-from pytest_k8sha.cli.checks import pytest_process
-from pytest_k8sha.cli.checks.check_selection import select
 from pytest_k8sha.core.catalogue.check_index import bundled_checks
 from pytest_k8sha.core.catalogue.declaration import SUITES, spec_of
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.plugin.activation import activate
 from pytest_k8sha.plugin.options import SELECTION_MARKERS
+from pytest_k8sha.runs import pytest_process
+from pytest_k8sha.runs.selection import select
 from tests.child import LIGHT
 
 ROOT = Path(__file__).parents[2]

@@ -210,7 +210,7 @@ def test_one_module_creates_temporary_folders():
         ("core/temporary.py", "gettempdir"),
         ("core/files.py", "gettempdir"),
         ("plugin/parallel/xdist.py", "gettempdir"),
-        ("cli/checks/pytest_process.py", "TemporaryFile"),
+        ("runs/pytest_process.py", "TemporaryFile"),
     }
 
 

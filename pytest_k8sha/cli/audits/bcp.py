@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING
 import click
 
 from pytest_k8sha.cli import console, options
-from pytest_k8sha.cli.app import NOTHING_EVALUATED
 from pytest_k8sha.core import clock, files
 from pytest_k8sha.core.errors import FileProblem, write_errors
+from pytest_k8sha.core.exit_codes import NOTHING_EVALUATED
 from pytest_k8sha.core.text import one_line
 
 if TYPE_CHECKING:

@@ -11,11 +11,10 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from pytest_k8sha.cli import console, options
-from pytest_k8sha.cli.checks.check_selection import select
-from pytest_k8sha.cli.checks.run_request import REHEARSE_PATCHES, RunRequest
+from pytest_k8sha.cli.checks import run_output
 from pytest_k8sha.core.errors import K8shaError, UsageError
-from pytest_k8sha.core.runtime.pytest_command import k8sha_options
-from pytest_k8sha.whatif.selection import WhatIf
+from pytest_k8sha.runs.request import RunRequest
+from pytest_k8sha.runs.selection import select
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.kubeconfig import Context
@@ -36,12 +35,7 @@ rounds. If the patches together leave no room for another workload, the less urg
 @options.contexts
 @options.clusters
 @options.standby
-@click.option(
-    "--skip",
-    multiple=True,
-    metavar="ID[,ID]",
-    help="A check to skip. AVL-WIF is the rehearsal. Repeatable.",
-)
+@options.skip("AVL-WIF is the rehearsal.")
 @click.option(
     "--no-rehearse-patches",
     is_flag=True,
@@ -91,14 +85,16 @@ def check(
             raise UsageError(problem, remedy="give each cluster the key prometheus=URL")
         cluster = (f"{cluster[0]},prometheus={prometheus}",)
 
-    plugin_options = [*WhatIf().pytest_options, *k8sha_options(standby=standby)]
-    if not no_rehearse_patches:
-        plugin_options.append(REHEARSE_PATCHES)
-
     request = RunRequest(
-        cluster=cluster, fleet=fleet, impact="observe", plugin_options=plugin_options, **values
+        cluster=cluster,
+        fleet=fleet,
+        standby=standby,
+        impact="observe",
+        whatif=True,
+        rehearse_patches=not no_rehearse_patches,
+        **values,
     )
-    code, _ = request.execute(selection)
+    code, _ = run_output.execute(request, selection)
     sys.exit(code)
 
 

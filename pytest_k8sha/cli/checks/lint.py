@@ -17,6 +17,7 @@ import click
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.app import JSON
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.runs import inputs
 
 if TYPE_CHECKING:
     from pytest_k8sha.lint.engine.finding import LintFinding
@@ -162,12 +163,12 @@ def _read_rules(exceptions: Path | None) -> list[Rule]:
     from pytest_k8sha.lint.sources import unrendered
 
     if not exceptions:
-        default = options.EXCEPTIONS
+        default = inputs.EXCEPTIONS
         # A file with the default name may be a manifest, such as Kyverno's PolicyExceptions.
         if not default.exists() or unrendered.KIND.search(unrendered.text_of(default)):
             return []
 
-    _, rules = options.read_exceptions(exceptions) or (None, [])
+    _, rules = inputs.read_exceptions(exceptions) or (None, [])
     return rules
 
 

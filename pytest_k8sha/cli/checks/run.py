@@ -8,8 +8,9 @@ from typing import Any
 import click
 
 from pytest_k8sha.cli import options
-from pytest_k8sha.cli.checks.check_selection import select
-from pytest_k8sha.cli.checks.run_request import RunRequest
+from pytest_k8sha.cli.checks import run_output
+from pytest_k8sha.runs.request import RunRequest
+from pytest_k8sha.runs.selection import select
 
 IMPACTS = ("observe", "rehearse", "exercise", "disrupt")
 _PYTEST_ARGS = "k8sha.pytest"
@@ -55,7 +56,7 @@ row to an API group, or eight to the server, none is sent there for a minute.
 @click.option(
     "--check", multiple=True, metavar="ID[,ID]", help="A check, such as TEN-ACC-004. Repeatable."
 )
-@click.option("--skip", multiple=True, metavar="ID[,ID]", help="A check to skip. Repeatable.")
+@options.skip()
 @options.teams
 @options.team_label
 @click.option(
@@ -97,7 +98,8 @@ def run(
     selection = select(
         what, suites=options.split(suite), checks=options.split(check), skip=options.split(skip)
     )
-    code, _ = RunRequest(**values).execute(selection, pytest_arguments())
+    request = RunRequest(pytest_args=pytest_arguments(), **values)
+    code, _ = run_output.execute(request, selection)
     sys.exit(code)
 
 

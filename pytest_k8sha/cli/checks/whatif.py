@@ -5,16 +5,17 @@ from __future__ import annotations
 import re
 import sys
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
 
 from pytest_k8sha.cli import console, options
-from pytest_k8sha.cli.checks.check_selection import select
-from pytest_k8sha.cli.checks.run_request import RunRequest
+from pytest_k8sha.cli.checks import run_output
 from pytest_k8sha.core.errors import UsageError, write_errors
-from pytest_k8sha.core.runtime.pytest_command import k8sha_options
+from pytest_k8sha.runs.request import RunRequest
+from pytest_k8sha.runs.selection import select
 from pytest_k8sha.whatif.selection import (
     STANDBY_CREDENTIALS,
     STANDBY_REHEARSAL,
@@ -23,7 +24,7 @@ from pytest_k8sha.whatif.selection import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.cli.checks.run_outcome import RunOutcome
+    from pytest_k8sha.runs.outcome import RunOutcome
 
 MARKDOWN = "whatif.md"
 _MARKDOWN_ROWS = 400
@@ -90,7 +91,7 @@ server's metrics report them; or labels that were set by hand outside a known no
     metavar="RUN",
     help="The record of a fault search, or its folder, which says which calls are optional. Repeatable.",
 )
-@click.option("--skip", multiple=True, metavar="ID[,ID]", help="A check to skip. Repeatable.")
+@options.skip()
 @options.teams
 @options.team_label
 @options.check_registry
@@ -99,8 +100,6 @@ server's metrics report them; or labels that were set by hand outside a known no
 @options.debug
 def whatif(
     *,
-    cluster: tuple[str, ...],
-    fleet: Path | None,
     snapshot: Path | None,
     lose: tuple[str, ...],
     drain: tuple[str, ...],
@@ -109,7 +108,6 @@ def whatif(
     upgrade: str | None,
     skip: tuple[str, ...],
     dependencies: tuple[Path, ...] = (),
-    standby: tuple[str, ...] = (),
     **values: Any,
 ) -> None:
     """Rehearse failures, changes and upgrades on a copy of a cluster. The cluster itself is only read.
@@ -122,41 +120,41 @@ def whatif(
 
     The file whatif.md in the --out folder has the answer for a pull request. The exit codes are those of `k8sha run`.
     """
-    if snapshot and (cluster or fleet):
+    question = WhatIf(lose, drain, change, base, upgrade or "", dependencies)
+    request = RunRequest(
+        impact="observe", whatif=True, plugin_options=question.pytest_options, **values
+    )
+
+    if snapshot and (request.cluster or request.fleet):
         raise UsageError(
             "--snapshot excludes --cluster and --fleet",
             remedy="use --cluster NAME=twin,snapshot=FILE",
         )
 
-    if not (snapshot or cluster or fleet):
+    if not (snapshot or request.cluster or request.fleet):
         remedy = "--cluster prod=context:NAME, --fleet FILE or --snapshot FILE"
         raise UsageError("no cluster is specified", remedy=remedy)
     if upgrade == "":
         raise UsageError("--upgrade is empty", remedy="give a minor version, such as 1.36")
 
-    question = WhatIf(lose, drain, change, base, upgrade or "", dependencies)
     question.validate()
     if dependencies:
-        _validate_searches(dependencies, values["out"])
+        _validate_searches(dependencies, request.out)
+    if snapshot:
+        request = replace(request, cluster=(_cluster_option(snapshot, question),))
 
-    request = RunRequest(
-        cluster=(_cluster_option(snapshot, question),) if snapshot else cluster,
-        fleet=fleet,
-        impact="observe",
-        plugin_options=[*question.pytest_options, *k8sha_options(standby=standby)],
-        **values,
-    )
     with suppress(OSError):  # the run reports a folder that cannot be written
         (request.out / MARKDOWN).unlink()
 
     checks = question.checks
-    has_several_clusters = fleet is not None or len(cluster) > 1
-    if standby or (has_several_clusters and checks == WhatIf().checks):
+    has_several_clusters = request.fleet is not None or len(request.cluster) > 1
+    if request.standby or (has_several_clusters and checks == WhatIf().checks):
         checks.append(STANDBY_REHEARSAL)
     if has_several_clusters and WHOLE_CLUSTER in lose:
         checks.append(STANDBY_CREDENTIALS)
 
-    code, outcome = request.execute(select([], checks=checks, skip=options.split(skip)))
+    selection = select([], checks=checks, skip=options.split(skip))
+    code, outcome = run_output.execute(request, selection)
     if outcome:
         _write_markdown(outcome, request.out / MARKDOWN)
         if change and not request.as_json:

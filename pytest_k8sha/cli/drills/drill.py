@@ -8,12 +8,13 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from pytest_k8sha.cli import console, options
-from pytest_k8sha.cli.app import INTERRUPTED
 from pytest_k8sha.cli.drills.drill_new import new
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, UsageError
+from pytest_k8sha.core.exit_codes import INTERRUPTED
 from pytest_k8sha.core.settings import Settings, bundled
 from pytest_k8sha.core.text import one_line
+from pytest_k8sha.runs.inputs import read_fleet
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.continuity.drill_record import DrillResult
@@ -44,7 +45,7 @@ def _load(file: Path, cluster: tuple[str, ...], fleet: Path | None) -> Drill:
 
     spec = None
     if cluster or fleet:
-        spec = options.read_fleet(cluster, fleet and fleet.absolute(), Registry())
+        spec = read_fleet(cluster, fleet and fleet.absolute(), Registry())
 
     loaded = files.load(file, spec.clusters if spec else None)
     loaded.fleet_override = fleet

@@ -12,6 +12,7 @@ import click
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError, UsageError
 from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.runs import inputs
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
@@ -189,7 +190,7 @@ def _cluster(
 
     settings = Settings.from_environment()
     registry = Registry()
-    spec = options.read_fleet(cluster, fleet, registry)
+    spec = inputs.read_fleet(cluster, fleet, registry)
     if len(spec.clusters) != 1:
         raise UsageError(
             "an experiment runs on exactly one cluster", value=", ".join(spec.clusters)

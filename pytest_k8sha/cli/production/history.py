@@ -13,6 +13,7 @@ from pytest_k8sha.cli import console, options
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import UsageError, write_errors
 from pytest_k8sha.core.text import one_line
+from pytest_k8sha.runs import inputs
 
 if TYPE_CHECKING:
     from pytest_k8sha.nightly.history.fault_table.commands import Command
@@ -113,7 +114,7 @@ def history(
             "a value of --team or --namespace is empty", remedy="give a name, or omit the option"
         )
 
-    rules = options.read_exceptions(exceptions)
+    rules = inputs.read_exceptions(exceptions)
     locations = records or [name for name in (STORE, TRIALS) if Path(name).exists()] or [STORE]
     with temporary.folder() as folder:
         result = build(

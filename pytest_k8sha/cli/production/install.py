@@ -12,6 +12,7 @@ from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.checks import run
 from pytest_k8sha.cli.production.rbac import secrets_option
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.runs import inputs
 
 FILE = click.Path(path_type=Path, dir_okay=False, exists=True)
 IMAGE = f"localhost/k8sha:{__version__}"
@@ -157,7 +158,7 @@ def install(
             remedy="add each mapping file with --file",
         )
     if exceptions:
-        options.read_exceptions(exceptions)
+        inputs.read_exceptions(exceptions)
 
     identities: dict[str, set[str]] = {}
     if tenants:
@@ -165,7 +166,7 @@ def install(
         identities = mapping.impersonated(mapped.tenants)
 
     rules = [rule for _, rule in permissions.rules(suites, identities, secrets=secrets)]
-    paths = [(FLEET, fleet), (TENANTS, tenants), (options.EXCEPTIONS.name, exceptions)]
+    paths = [(FLEET, fleet), (TENANTS, tenants), (inputs.EXCEPTIONS.name, exceptions)]
     paths += [(path.name, path) for path in further_files]
     files = install_files.read(paths, name, namespace)
 

@@ -6,7 +6,6 @@ import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from pytest_k8sha.cli import options
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.core import commands, temporary, yaml_io
@@ -16,6 +15,7 @@ from pytest_k8sha.core.yaml_io.documents import parse
 from pytest_k8sha.drills.digests import is_credential_file
 from pytest_k8sha.models.tenants.discovery import mapping
 from pytest_k8sha.nightly.installation import FLEET, TENANTS
+from pytest_k8sha.runs import inputs
 
 _KEY = re.compile(r"(?!\.+$)[-._a-zA-Z0-9]+")
 
@@ -93,7 +93,7 @@ def _refuse_credentials(name: str, path: Path, text: str, command: str) -> None:
         return
 
     remedy = f"leave out this --file, and put it into the Secret for the job's folder: `{command}`"
-    if name in {FLEET, TENANTS, options.EXCEPTIONS.name}:
+    if name in {FLEET, TENANTS, inputs.EXCEPTIONS.name}:
         remedy = "remove the credential from the file; the job's Secret can provide it as env:KEY"
 
     place = f"{path}:{line}" if line else str(path)
@@ -115,7 +115,7 @@ def _validate(files: Mapping[str, str]) -> None:
             if TENANTS in files:
                 mapping.read_file(Path(folder, TENANTS), load_kubeconfigs=False)
             if FLEET in files:
-                clusters = options.read_fleet((), Path(folder, FLEET), Registry()).clusters
+                clusters = inputs.read_fleet((), Path(folder, FLEET), Registry()).clusters
         except FileProblems as error:
             remedy = (
                 "the job has one folder: refer to other files by their names, "

@@ -7,7 +7,6 @@ does not end it: the error is collected, the receivers are told, and the exit co
 
 from __future__ import annotations
 
-import json
 import re
 import sys
 from collections.abc import Iterator, Mapping, Sequence
@@ -18,20 +17,22 @@ from typing import TYPE_CHECKING
 import click
 
 from pytest_k8sha.cli import console, options
-from pytest_k8sha.cli.checks import check_selection, run
-from pytest_k8sha.cli.checks.pytest_process import quiet_pytest
-from pytest_k8sha.cli.checks.run_outcome import OTHER_ROWS
+from pytest_k8sha.cli.checks import run
 from pytest_k8sha.cli.results import recorded_run
 from pytest_k8sha.core import clock, temporary
-from pytest_k8sha.core.errors import EnvironmentFailure, ProgramFailed, UsageError, write_errors
+from pytest_k8sha.core.errors import EnvironmentFailure, UsageError, write_errors
 from pytest_k8sha.core.limits import LimitExceeded
-from pytest_k8sha.core.runtime import file_locks, processes
+from pytest_k8sha.core.runtime import file_locks
 from pytest_k8sha.core.runtime.pytest_command import k8sha_options
-from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.nightly.observer import observer_of
+from pytest_k8sha.runs import inputs
+from pytest_k8sha.runs.outcome import OTHER_ROWS
+from pytest_k8sha.runs.request import RunRequest
+from pytest_k8sha.runs.selection import select
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.notifications.receivers import Receiver
-    from pytest_k8sha.nightly.night import Night, Observer
+    from pytest_k8sha.nightly.night import Night
     from pytest_k8sha.nightly.outcome import NightOutcome
     from pytest_k8sha.nightly.team_receivers import TeamReceivers
 
@@ -44,7 +45,7 @@ _INDEX_ROWS = 1
 @click.command("nightly", cls=run.WithRest, context_settings={"show_default": True})
 @click.argument("selection", nargs=-1, metavar="[SUITE|CHECK|PATH]… [-- PYTEST ARGUMENTS]")
 @options.clusters
-@click.option("--skip", multiple=True, metavar="ID[,ID]", help="A check to skip. Repeatable.")
+@options.skip()
 @click.option(
     "--whatif",
     is_flag=True,
@@ -209,15 +210,21 @@ def nightly(
         if listen:
             _check_listen_address(listen)
 
-        plugin_options = k8sha_options(team_label=team_label, check_registry=check_registry)
-        if whatif:
-            plugin_options += ["--k8sha-whatif", "--k8sha-rehearse-patches"]
-
-        checks = check_selection.select(selection, skip=options.split(skip))
-        if index < shards:
-            plugin_options += k8sha_options(trials=_trials(records, stack))
-        names, observer = _observer(cluster, fleet, checks, timeout, plugin_options)
-        accepted = options.read_exceptions(exceptions)
+        checks = select(selection, skip=options.split(skip))
+        trials = _trials(records, stack) if index < shards else None
+        # --team and --namespace only narrow the reports, so that the store has whole records.
+        request = RunRequest(
+            cluster=cluster,
+            fleet=fleet,
+            team_label=team_label,
+            check_registry=check_registry,
+            whatif=whatif,
+            rehearse_patches=whatif,
+            plugin_options=k8sha_options(trials=trials),
+            pytest_args=run.pytest_arguments(),
+        )
+        names, observer = observer_of(request, checks, timeout)
+        accepted = inputs.read_exceptions(exceptions)
         tonight = _night(records, night, names, shards)
         if reporting:
             with failures.collected():
@@ -340,102 +347,6 @@ def _trials(records: str, stack: ExitStack) -> Path | None:
         console.note(f"warning: the real restores in the store's trials/ are not shown: {error}")
         return None
     return trials.absolute() if trials else None
-
-
-def _observer(
-    clusters: tuple[str, ...],
-    fleet: Path | None,
-    chosen: check_selection.Selection,
-    timeout: float,
-    plugin_options: Sequence[str],
-) -> tuple[list[str], Observer]:
-    """Returns the cluster names, and the function that runs pytest on one cluster."""
-    from pytest_k8sha.clusters.providers.registry import Registry
-    from pytest_k8sha.experiments.failover import declared_standbys
-    from pytest_k8sha.models.tenants.tenancy_models.registry import Models
-
-    if not clusters and fleet is None:
-        raise UsageError(
-            "no cluster is specified", remedy="--cluster prod=context:NAME, or --fleet FILE"
-        )
-
-    spec = options.read_fleet(clusters, fleet and fleet.absolute(), Registry())
-    for order in spec.clusters.values():
-        # So that an invalid mapping file is not reported as a lost cluster.
-        Models().prepare(order.tenants)
-
-    # Only the rehearsal of a standby needs the failover plan.
-    if "--k8sha-whatif" not in plugin_options:
-        spec.failover = None
-    declared_standbys.read(spec, (), spec.failover)
-    whole_fleet = spec.model_dump_json(by_alias=True, exclude_unset=True)
-
-    pytest_args = [*plugin_options, *run.pytest_arguments()]
-    pytest_args += ["-p", "pytest_k8sha.nightly.nightly_run", "--k8sha-nightly"]
-
-    def observe(name: str, record: Path, earlier: Path | None) -> None:
-        # Each process gets a fleet of one cluster.
-        if fleet:
-            order = spec.clusters[name].model_dump(mode="json", by_alias=True, exclude_unset=True)
-            fleet_file = record.with_name("fleet.json")
-            fleet_file.write_text(json.dumps({"clusters": {name: order}}))
-            target = k8sha_options(fleet=fleet_file)
-        else:
-            own = [text for text in clusters if text.startswith(f"{name}=")]
-            target = k8sha_options(cluster=own)
-
-        if len(spec.clusters) > 1:
-            whole_fleet_file = record.with_name("whole-fleet.json")
-            whole_fleet_file.write_text(whole_fleet)
-            target += k8sha_options(nightly_fleet=whole_fleet_file)
-
-        # These come last, so that the user's arguments cannot raise the impact.
-        fixed = k8sha_options(impact="observe", record=record, compare=earlier)
-        _run_pytest(chosen, [*target, *pytest_args, *fixed], record, timeout)
-
-    return list(spec.clusters), observe
-
-
-def _run_pytest(
-    chosen: check_selection.Selection, arguments: list[str], record: Path, timeout: float
-) -> None:
-    """Runs the checks of one cluster. Raises `ProgramFailed` unless they leave a complete record."""
-    argv, environment = quiet_pytest(record.parent, chosen, arguments)
-    try:
-        process = processes.run(
-            argv, env=environment, timeout=timeout, check=False, die_with_parent=True
-        )
-    except ProgramFailed as error:
-        raise ProgramFailed(
-            f"its checks did not end within {timeout:g} s", remedy="raise --timeout"
-        ) from error
-
-    if process.code < 0:
-        raise ProgramFailed(f"pytest was killed by signal {-process.code}")
-    if _is_complete(record):
-        return
-
-    _check_space(record.parent, "TMPDIR")
-    _check_space(Settings.from_environment().state, "K8SHA_STATE")
-    output = (process.stderr or process.stdout).strip()
-    raise ProgramFailed(f"pytest exited with code {process.code}: {output[-300:]}")
-
-
-def _check_space(folder: Path, variable: str) -> None:
-    """Raises `ProgramFailed` if the disk of a folder is full. ``variable`` chooses that folder."""
-    if temporary.is_full(folder):
-        remedy = f"free space there, or set {variable} to another folder"
-        raise ProgramFailed(f"{folder} cannot be written (No space left on device)", remedy=remedy)
-
-
-def _is_complete(record: Path) -> bool:
-    """Whether a record exists, and its run ended without an interruption."""
-    from pytest_k8sha.core.safety.hash_chain import Reader
-
-    return record.exists() and any(
-        line["kind"] == "run.end" and not line["data"].get("interrupted")
-        for line in Reader(record).lines
-    )
 
 
 def _shard(text: str | None, night: str | None) -> tuple[int, int]:

@@ -14,6 +14,7 @@ from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.text import csv_cell
+from pytest_k8sha.runs import inputs
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
@@ -89,7 +90,7 @@ def usage(
 
     registry = Registry()
     models = Models()
-    spec = options.read_fleet(cluster, fleet, registry)
+    spec = inputs.read_fleet(cluster, fleet, registry)
     price_list = price_files.read(prices) if prices else None
     limits = Thresholds(Fraction(str(warn)) / 100, Fraction(str(full)) / 100)
     rows, costs = collect(spec, registry, models, limits, price_list)
@@ -172,7 +173,7 @@ def reach(
     from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 
     registry = Registry()
-    spec = options.read_fleet(cluster, fleet, registry)
+    spec = inputs.read_fleet(cluster, fleet, registry)
     rows: list[dict[str, Any]] = []
     notes: list[dict[str, str]] = []
     for name, opened_cluster, described in _clusters_with_tenants(spec, registry, Models()):

@@ -12,6 +12,7 @@ from pytest_k8sha.cli import console, options
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.runs import inputs
 
 if TYPE_CHECKING:
     from pytest_k8sha.models.tenants.discovery.proposal import Missed, Proposal
@@ -81,7 +82,7 @@ def _read(clusters: tuple[str, ...], fleet: Path | None, label: str) -> tuple[st
         )
 
     registry = Registry()
-    spec = options.read_fleet(clusters, fleet, registry)
+    spec = inputs.read_fleet(clusters, fleet, registry)
     if len(spec.clusters) != 1:
         problem = "a mapping file describes one cluster"
         raise UsageError(problem, value=", ".join(spec.clusters), remedy="name one: --cluster")

@@ -14,6 +14,7 @@ from pytest_k8sha.clusters.verbs import images
 from pytest_k8sha.clusters.verbs.sources import CHART, KUSTOMIZATIONS, read
 from pytest_k8sha.core import limits
 from pytest_k8sha.core.errors import FileProblem, FileProblems, UsageError
+from pytest_k8sha.core.git.searched_folders import SKIPPED, is_searched
 from pytest_k8sha.core.kubernetes.image_names import split_image
 from pytest_k8sha.core.kubernetes.objects import Object, group_of
 from pytest_k8sha.core.model import ObjectRef
@@ -25,19 +26,6 @@ _Contents = dict[Path, list[Object]]
 
 WORKLOADS = ("Deployment", "StatefulSet", "DaemonSet", "Job", "Pod")
 
-SKIPPED = {
-    "node_modules",
-    "vendor",
-    "venv",
-    "build",
-    "dist",
-    "test",
-    "tests",
-    "testdata",
-    "fixtures",
-    "examples",
-}
-"""Folders whose manifests do not deploy the repository. Folders whose names begin with a dot are skipped too."""
 SUFFIXES = {".yaml", ".yml"}
 DOCKERFILES = ("Dockerfile", "Containerfile")
 
@@ -132,10 +120,6 @@ class Repository:
             if container.get("imagePullPolicy") == "Always":
                 always.add(container["image"])
         return sorted(image for image in always if split_image(image).repository in built)
-
-
-def is_searched(folder_name: str) -> bool:
-    return folder_name not in SKIPPED and not folder_name.startswith(".")
 
 
 def _containers(objects: list[Object]) -> Iterator[Mapping[str, Any]]:

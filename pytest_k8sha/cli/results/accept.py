@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from pytest_k8sha.cli import console, options
-from pytest_k8sha.cli.results import recorded_run
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.text import one_line
 from pytest_k8sha.results import chart_versions
 from pytest_k8sha.results.labels import listed, plural
+from pytest_k8sha.runs import inputs
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.exceptions import Rule
@@ -62,7 +62,7 @@ An exception that matches nothing is listed as unused, unless its check did not 
 @click.option(
     "--record",
     type=click.Path(path_type=Path),
-    default=recorded_run.DEFAULT,
+    default=inputs.OUT,
     show_default=True,
     help="The record with the findings, or its folder.",
 )
@@ -135,7 +135,7 @@ def accept(
 
     # The file of --exceptions is created below if it does not exist.
     is_new_file = exceptions is not None and not exceptions.exists()
-    existing = None if is_new_file else options.read_exceptions(exceptions)
+    existing = None if is_new_file else inputs.read_exceptions(exceptions)
     if existing:
         _, existing_rules = existing
         apply(model, for_manifests(existing_rules) if manifests else existing_rules)
@@ -150,7 +150,7 @@ def accept(
         "reason": _required("--reason", reason),
         "owner": owner or _user(),
     }
-    path = exceptions or options.EXCEPTIONS
+    path = exceptions or inputs.EXCEPTIONS
     if everything:
         _accept_all(model, path, terms, is_lint=bool(manifests), as_json=as_json)
         return

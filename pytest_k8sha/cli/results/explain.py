@@ -21,6 +21,7 @@ from pytest_k8sha.results.model import ReportModel
 from pytest_k8sha.results.problems import Problem, problem_lookup, problems
 from pytest_k8sha.results.problems.cause_table import cause_table
 from pytest_k8sha.results.screen import wrap
+from pytest_k8sha.runs import inputs
 
 SHOWN = 20
 """The most problems that are described in full."""
@@ -58,7 +59,7 @@ def explain(
     """
     model = ReportModel([], [], [], [])
     arguments = ""
-    if records or any(recorded_run.DEFAULT.glob("record*.jsonl")):
+    if records or any(inputs.OUT.glob("record*.jsonl")):
         model, arguments = recorded_run.read(records, exceptions, team, namespace)
 
     everything = problems(model)
@@ -74,7 +75,7 @@ def explain(
     if not (check or matches or reference in causes):
         kind = "no such check or problem"
         if not model.runs:
-            kind = f"no such check, and no run in {recorded_run.DEFAULT}"
+            kind = f"no such check, and no run in {inputs.OUT}"
         raise problem_lookup.unknown(reference, everything, kind=kind, checks=[*checks, *causes])
 
     names = [check] if check else _checks_of_cause(reference, matches)

@@ -10,13 +10,12 @@ import click
 
 from pytest_k8sha.cli import options
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.runs import inputs
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from pytest_k8sha.results.model import ReportModel
-
-DEFAULT = Path("k8sha-out")
 
 
 def record_options[F: Callable[..., Any]](function: F) -> F:
@@ -27,7 +26,7 @@ def record_options[F: Callable[..., Any]](function: F) -> F:
         multiple=True,
         type=click.Path(path_type=Path),
         metavar="RUN",
-        help=f"The record of the run, or its folder (default: {DEFAULT}). Repeatable.",
+        help=f"The record of the run, or its folder (default: {inputs.OUT}). Repeatable.",
     )(options.exceptions(function))
 
 
@@ -44,15 +43,15 @@ def read(
     from pytest_k8sha.cli.results import damaged_records
     from pytest_k8sha.results import load
 
-    if not records and not DEFAULT.exists():
+    if not records and not inputs.OUT.exists():
         raise UsageError(
-            f"there is no run in {DEFAULT}",
+            f"there is no run in {inputs.OUT}",
             remedy="run `k8sha run` first, or name a run with --record",
         )
 
-    records = records or [DEFAULT]
+    records = records or [inputs.OUT]
     paths = record_files(records)
-    exceptions_file = options.read_exceptions(exceptions)
+    exceptions_file = inputs.read_exceptions(exceptions)
     model = load(paths)
     if teams or namespaces:
         from pytest_k8sha.results.ownership.teams import select

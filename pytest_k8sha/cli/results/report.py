@@ -13,6 +13,7 @@ from pytest_k8sha.cli.audits.evidence import controls_option
 from pytest_k8sha.cli.results import recorded_run
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.runtime import garbage_collection
+from pytest_k8sha.runs import inputs
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.continuity.drill_record import DrillResult
@@ -135,7 +136,7 @@ def report(
             "--controls applies to the report of a drill, and the records contain no drill"
         )
 
-    exceptions_file = options.read_exceptions(exceptions)
+    exceptions_file = inputs.read_exceptions(exceptions)
     model = teams.select(load(current_files), team, namespace)
     earlier_model = load(earlier_files) if earlier_files else None
     accepted = None

@@ -8,6 +8,7 @@ import click
 
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.runs import inputs
 
 
 @click.command("summary")
@@ -50,7 +51,7 @@ def _overview(folder: Path) -> list[str]:
 
     try:
         model = load(records)
-        exceptions_file = options.read_exceptions(None)
+        exceptions_file = inputs.read_exceptions(None)
     except K8shaError as error:
         console.note(f"the summary has no problem list: {error}")
         return []

@@ -76,8 +76,6 @@ class DeploymentTool:
     fix_files: Callable[[str, Sequence[Change], str, str], Mapping[str, str]] = lambda *_: {}
     """Returns the files, by name, that apply changes to one of its sources, for ``k8sha fix --out``. It gets the name
     from ``source_of``, the changes, the kubeconfig and the context, and returns nothing for another tool's source."""
-    command: Lazy | None = None
-    """For a bundled tool, its command of ``k8sha``."""
     client: Lazy | None = None
     """For a bundled tool, the class of its fixture."""
 

@@ -1,4 +1,4 @@
-"""Reads the files of a Git repository at other revisions.
+"""Reads a Git repository: its folders, and its files at other revisions.
 
 Start with `git_history`.
 """

@@ -177,7 +177,6 @@ DEPLOYMENT_TOOLS = [
         is_hook=lambda obj: "helm.sh/hook" in annotations_of(obj),
         package_format=PackageFormat(is_chart, render),
         fix_files=_fix_files,
-        command=Lazy.part("pytest_k8sha.cli.charts.command:chart"),
         client=Lazy.part("pytest_k8sha.charts.client:Helm"),
         patch_field=lambda _: (
             "the kustomization.yaml of a post-renderer, if the chart has no values for these fields"

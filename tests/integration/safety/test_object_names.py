@@ -8,10 +8,10 @@ from datetime import date
 
 import pytest
 
-from pytest_k8sha.cli.app import NOTHING_EVALUATED
 from pytest_k8sha.clusters.providers.local.nodes import connect
 from pytest_k8sha.clusters.providers.twin import snapshot_file
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.exit_codes import NOTHING_EVALUATED
 from pytest_k8sha.core.kubernetes.names import is_path_segment
 from pytest_k8sha.experiments.backups.manifests import backup
 from pytest_k8sha.results import exceptions

@@ -8,10 +8,10 @@ import pytest
 import yaml
 
 from pytest_k8sha import results as reports
-from pytest_k8sha.cli.checks.check_selection import select
 from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.results.problems import problems
+from pytest_k8sha.runs.selection import select
 from pytest_k8sha.whatif.selection import DRY_RUN_CHECKS
 from tests.integration.helpers.commands import Home
 from tests.integration.whatif.helpers import source_objects as objects

@@ -9,8 +9,8 @@ import pytest
 from click.testing import CliRunner
 
 from pytest_k8sha.charts import case, chart_selection
-from pytest_k8sha.cli.charts import command
-from pytest_k8sha.cli.checks.run_request import RunRequest
+from pytest_k8sha.cli.charts.chart import chart
+from pytest_k8sha.cli.checks import run_output
 from pytest_k8sha.core.errors import ProgramUnavailable, UsageError
 from pytest_k8sha.systems.helm.releases import downloads
 from tests.chart_sources import commit, dependency, git, write, write_chart
@@ -25,7 +25,7 @@ class Run:
         self.files = set()
 
     def __call__(self, *arguments):
-        return CliRunner().invoke(command.chart, arguments, catch_exceptions=False)
+        return CliRunner().invoke(chart, arguments, catch_exceptions=False)
 
     def execute(self, request):
         self.request = request
@@ -43,7 +43,7 @@ def work(tmp_path, monkeypatch):
 @pytest.fixture
 def run(monkeypatch):
     run = Run()
-    monkeypatch.setattr(RunRequest, "execute", lambda request, _: run.execute(request))
+    monkeypatch.setattr(run_output, "execute", lambda request, _: run.execute(request))
     monkeypatch.setattr(downloads, "require_helm", lambda: None)
     return run
 

@@ -7,8 +7,8 @@ import yaml
 from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
+from pytest_k8sha.cli.checks import run_output
 from pytest_k8sha.cli.checks.check import cluster_name
-from pytest_k8sha.cli.checks.run_request import RunRequest
 from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.clusters.spec import NAME
 from pytest_k8sha.core.settings import Settings
@@ -27,14 +27,16 @@ def check(tmp_path, monkeypatch):
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
     monkeypatch.setenv("K8SHA_STATE", str(tmp_path / "state"))
     requests = []
-    monkeypatch.setattr(RunRequest, "execute", lambda self, _: (requests.append(self) or 1, None))
+    monkeypatch.setattr(
+        run_output, "execute", lambda request, _: (requests.append(request) or 1, None)
+    )
     return lambda *arguments: (CliRunner().invoke(app, ["check", *arguments]), requests)
 
 
 def test_without_arguments_it_reads_and_names_the_current_context(check):
     result, (request,) = check()
     assert (request.cluster, request.impact) == ((f"prod=context:{EKS}",), "observe")
-    assert "--k8sha-whatif" in request.plugin_options
+    assert "--k8sha-whatif" in request.pytest_arguments()
     assert EKS in result.output
     assert result.exit_code == 1
 

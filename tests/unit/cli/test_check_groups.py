@@ -2,9 +2,9 @@
 
 import pytest
 
-from pytest_k8sha.cli.checks.run import select
 from pytest_k8sha.clusters.methods.resilience_verbs import DATABASE_CHECKS
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.runs.selection import select
 
 
 def test_a_group_runs_in_the_order_of_its_suite():

@@ -16,9 +16,6 @@ from click.testing import CliRunner
 
 from pytest_k8sha.checks.mutants import named_checks
 from pytest_k8sha.cli.app import COMMANDS, GROUPS, app
-from pytest_k8sha.cli.checks.check_selection import Selection
-from pytest_k8sha.cli.checks.pytest_process import INI, QUIET, command_line, exit_code
-from pytest_k8sha.cli.checks.run import select
 from pytest_k8sha.cli.schema import KINDS, of
 from pytest_k8sha.clusters.run import RunFolder
 from pytest_k8sha.core.errors import UsageError
@@ -26,6 +23,8 @@ from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.hash_chain import Record
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.settings import Settings, bundled
+from pytest_k8sha.runs.pytest_process import INI, QUIET, command_line, exit_code
+from pytest_k8sha.runs.selection import Selection, select
 from tests.beside import unreachable_url
 
 ROOT = Path(__file__).parents[3]

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from pytest_k8sha.cli.checks import pytest_process
-from pytest_k8sha.cli.checks.check_selection import Selection
 from pytest_k8sha.core.runtime import processes
+from pytest_k8sha.runs import pytest_process
+from pytest_k8sha.runs.selection import Selection
 
 TESTS = """
 import pytest

@@ -8,7 +8,7 @@ import pytest
 from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.cli.checks.check_selection import select
+from pytest_k8sha.runs.selection import select
 
 CLUSTER = "--cluster=prod=local"
 

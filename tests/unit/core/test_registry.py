@@ -14,7 +14,6 @@ import pytest
 
 from pytest_k8sha import extension
 from pytest_k8sha.checks.undo_handlers import WAYS
-from pytest_k8sha.cli.checks.run import select
 from pytest_k8sha.clusters.capabilities import Capabilities
 from pytest_k8sha.clusters.cleanup.undo import UNDO_HANDLERS
 from pytest_k8sha.clusters.cleanup.undo_names import COMMAND, MESH
@@ -37,6 +36,7 @@ from pytest_k8sha.nightly.baseline import ClusterBaseline, changes
 from pytest_k8sha.plugin.fixture_support import inline_checks
 from pytest_k8sha.results import as_json, html, summary
 from pytest_k8sha.results.merge import merge
+from pytest_k8sha.runs.selection import select
 from tests.unit.results.test_model import record_of, result
 
 if TYPE_CHECKING:

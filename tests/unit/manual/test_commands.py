@@ -15,14 +15,15 @@ import yaml
 from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.cli.checks.check_selection import select
 from pytest_k8sha.cli.checks.run import pytest_arguments
 from pytest_k8sha.cli.checks.run import run as run_command
-from pytest_k8sha.cli.options import read_fleet, split
+from pytest_k8sha.cli.options import split
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.core.catalogue.declaration import Catalogue
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.experiments.probes import traffic_thresholds
+from pytest_k8sha.runs.inputs import read_fleet
+from pytest_k8sha.runs.selection import select
 from tests.unit import drill_sample, problem_sample
 from tests.unit.lint.web_manifests import SERVICE, WEB
 from tests.unit.manual.examples import BLOCKS, FENCE, PAGES, ROOT, Block, blocks, commands

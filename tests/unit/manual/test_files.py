@@ -14,7 +14,6 @@ from click.testing import CliRunner
 
 from pytest_k8sha.checks import mutants
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.cli.options import read_fleet
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.drills import files as drills
@@ -29,6 +28,7 @@ from pytest_k8sha.lint.relations import schema as relations
 from pytest_k8sha.models.tenants import template
 from pytest_k8sha.models.tenants.discovery import mapping
 from pytest_k8sha.results import exceptions
+from pytest_k8sha.runs.inputs import read_fleet
 from tests.unit.manual.examples import ROOT, Block, blocks
 
 CLUSTERS = ["east", "west", "hub"]

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha import results as reports
-from pytest_k8sha.cli import options
-from pytest_k8sha.cli.checks.run_outcome import RunOutcome
+from pytest_k8sha.runs import inputs
+from pytest_k8sha.runs.outcome import RunOutcome
 from tests.unit.cli.test_problem_commands import failure, finding, k8sha
 from tests.unit.nightly.test_nightly import NIGHTS, OUT
 from tests.unit.nightly.test_suggestion_nights import gauge
@@ -54,7 +54,7 @@ def exit_code(site):
         Path("run").mkdir(exist_ok=True)
         record = shutil.copy(OUT / "record-east.jsonl", Path("run/record.jsonl"))
         outcome = RunOutcome(
-            record, reports.load([record]), level, [], options.read_exceptions(None)
+            record, reports.load([record]), level, [], inputs.read_exceptions(None)
         )
         outcome.track_open_findings(None)
 

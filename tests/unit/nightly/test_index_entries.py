@@ -26,7 +26,7 @@ import os, signal
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.cli.production import nightly
 
-nightly._observer = lambda *_: (["east"], lambda *_: os.kill(os.getpid(), signal.SIGKILL))
+nightly.observer_of = lambda *_: (["east"], lambda *_: os.kill(os.getpid(), signal.SIGKILL))
 app(["nightly", "--night=killed"])
 """
 

@@ -71,7 +71,7 @@ class Site:
 
         self.nights += 1
         self.hook.bodies.clear()
-        self.patch.setattr(nightly, "_observer", lambda *_: (list(self.clusters), observe))
+        self.patch.setattr(nightly, "observer_of", lambda *_: (list(self.clusters), observe))
         arguments = [
             "nightly",
             "--debug",
@@ -295,7 +295,7 @@ def test_a_mistake_changes_nothing(site: Site, option: str) -> None:
 def test_a_cluster_that_hangs_ends_at_its_time_limit(site: Site) -> None:
     """A program that never ends stands in for pytest."""
     hanging = [sys.executable, "-c", "import signal; signal.pause()"]
-    site.patch.setattr(nightly, "quiet_pytest", lambda *_: (hanging, {}))
+    site.patch.setattr("pytest_k8sha.nightly.observer.quiet_pytest", lambda *_: (hanging, {}))
     done = CliRunner().invoke(
         app, ["nightly", "--cluster=a=context", "--timeout=0.1", f"--notify={site.hook.url}"]
     )

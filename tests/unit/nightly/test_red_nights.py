@@ -96,7 +96,7 @@ def test_sigterm_is_notified(site):
     code = (
         "import signal; from pathlib import Path; from pytest_k8sha.cli import app\n"
         "from pytest_k8sha.cli.production import nightly\n"
-        "nightly._observer = lambda *_: (Path('ready').touch(), signal.pause())\n"
+        "nightly.observer_of = lambda *_: (Path('ready').touch(), signal.pause())\n"
         "app.app.run()"
     )
     program = processes.start(

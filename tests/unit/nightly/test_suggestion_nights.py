@@ -137,7 +137,7 @@ def test_a_night_whose_reader_has_gone_finishes_its_work(site):
         "from pytest_k8sha.cli.production import nightly\n"
         "from pytest_k8sha.core.errors import ProgramFailed\n"
         "def observe(*_): raise ProgramFailed('no answer')\n"
-        "nightly._observer = lambda *_: (['east'], observe)\n"
+        "nightly.observer_of = lambda *_: (['east'], observe)\n"
         "reader, writer = os.pipe()\n"
         "os.close(reader), os.dup2(writer, 1), os.dup2(writer, 2)\n"
         "app.app.run()"

@@ -10,8 +10,6 @@ from dataclasses import replace
 import pytest
 
 from pytest_k8sha import results as reports
-from pytest_k8sha.cli.checks.check_selection import select
-from pytest_k8sha.cli.checks.pytest_process import command_line
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.results import html
 from pytest_k8sha.results.answers.model import Basis, RunQuestion, ShortAnswer
@@ -20,6 +18,8 @@ from pytest_k8sha.results.exceptions import Rule, apply
 from pytest_k8sha.results.ownership import teams
 from pytest_k8sha.results.problems import Consequence, problems
 from pytest_k8sha.results.terminal import Overview
+from pytest_k8sha.runs.pytest_process import command_line
+from pytest_k8sha.runs.selection import select
 from tests.unit.results.recovery import samples
 from tests.unit.results.test_exceptions import TODAY
 from tests.unit.results.test_model import result

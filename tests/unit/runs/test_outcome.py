@@ -5,12 +5,10 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-import pytest
-
-from pytest_k8sha.cli.checks.run_outcome import RunOutcome, last_whole
 from pytest_k8sha.core.safety.hash_chain import Record
 from pytest_k8sha.results import load
 from pytest_k8sha.results.exceptions import Rule
+from pytest_k8sha.runs.outcome import RunOutcome, last_whole
 from tests.unit.results.test_exceptions import RULE
 from tests.unit.results.test_findings import NEW, WEB, failed
 from tests.unit.results.test_model import result
@@ -39,16 +37,13 @@ def outcome(path: Path, level: str = "any", *earlier: Path, **changes: Any) -> R
     return RunOutcome(path, load([path]), level, list(earlier), rules)
 
 
-def test_an_accepted_finding_ends_a_run_well(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_an_accepted_finding_ends_a_run_well(tmp_path: Path) -> None:
     """Until its last day; the summary and the page say that it is accepted, also where pytest had made the page."""
     record = write(tmp_path / "record.jsonl", failed(WEB), PASSED)
     (tmp_path / "index.html").write_text("as the run made it")
     accepted = outcome(record, until="2999-01-01")
     assert accepted.exit_code(1) == 0
-    accepted.show()
-    assert "exceptions.yaml: 1 suggestion accepted" in capsys.readouterr().out
+    assert "exceptions.yaml: 1 suggestion accepted" in "\n".join(accepted.lines())
     assert "until 2999-01-01, by shop-team" in (tmp_path / "index.html").read_text()
     assert outcome(record, until="2020-01-01").exit_code(1) == 1
     assert outcome(record).exit_code(1) == 1

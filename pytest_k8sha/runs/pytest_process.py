@@ -14,9 +14,9 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.cli.app import INTERRUPTED, NOTHING_EVALUATED
 from pytest_k8sha.core import clock, registry, temporary
 from pytest_k8sha.core.errors import UsageError, write_errors
+from pytest_k8sha.core.exit_codes import INTERRUPTED, NOTHING_EVALUATED
 from pytest_k8sha.core.runtime import checks_done, processes
 from pytest_k8sha.core.runtime.pytest_command import (
     MEMORY_PLUGIN,
@@ -29,8 +29,8 @@ from pytest_k8sha.core.runtime.pytest_command import (
 from pytest_k8sha.core.settings import Settings, bundled
 
 if TYPE_CHECKING:
-    from pytest_k8sha.cli.checks.check_selection import Selection
     from pytest_k8sha.results.model import ReportModel
+    from pytest_k8sha.runs.selection import Selection
 
 RECORD = "record.jsonl"
 NO_TESTS_SELECTED = 5
@@ -242,7 +242,7 @@ def _run_in_fork(argv: Sequence[str], env: Mapping[str, str]) -> None:
 def environment() -> dict[str, str]:
     """Returns the environment of the child, which can import this package even if it is not installed."""
     env = inherited_environment()
-    package_parent = str(Path(__file__).resolve().parents[3])
+    package_parent = str(Path(__file__).resolve().parents[2])
     if env.get("PYTHONPATH"):
         env["PYTHONPATH"] = env["PYTHONPATH"] + os.pathsep + package_parent
     else:

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.cli import console
-from pytest_k8sha.cli.app import INTERRUPTED
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.exit_codes import INTERRUPTED
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.exceptions import Exceptions, Rule
@@ -126,7 +125,7 @@ class RunOutcome:
             )
         return page
 
-    def show(
+    def lines(
         self,
         *,
         code: int = 0,
@@ -134,24 +133,23 @@ class RunOutcome:
         arguments: str = "",
         notes: Sequence[str] = (),
         listed: ReportModel | None = None,
-    ) -> None:
-        """Prints the result. ``code`` is the command's exit code, and ``arguments`` select this run in other commands.
+    ) -> Iterator[str]:
+        """Yields the summary. ``code`` is the command's exit code, and ``arguments`` select this run in other commands.
 
-        ``listed`` is the run as it was when its list was printed. Only what follows the list is printed then.
+        ``listed`` is the run as it was when its list was printed. Then only what follows the list is yielded.
         """
-        self._show_hidden(details=details)
+        yield from self._hidden_lines(details=details)
         if listed is not None:
-            self._show_footer(code, arguments, notes, listed)
+            yield from self._footer_lines(code, arguments, notes, listed)
             return
 
         from pytest_k8sha.results.terminal import Overview
 
         closing = self._closing(code, notes)
         overview = Overview(self.model, self.before, self.exceptions, arguments, closing)
-        for line in overview.details() if details else overview.all_lines():
-            console.say(line)
+        yield from overview.details() if details else overview.all_lines()
 
-    def _show_hidden(self, *, details: bool) -> None:
+    def _hidden_lines(self, *, details: bool) -> Iterator[str]:
         from pytest_k8sha.results.tracking import hidden_findings
 
         lines = hidden_findings.lines(self.hidden)
@@ -159,12 +157,11 @@ class RunOutcome:
         if rest and not details:
             lines[_HIDDEN_SHOWN:] = [f"  and {len(rest):,} more: run with --details"]
 
-        for line in (*lines, *hidden_findings.remedy(self.hidden)):
-            console.say(line)
+        yield from (*lines, *hidden_findings.remedy(self.hidden))
 
-    def _show_footer(
+    def _footer_lines(
         self, code: int, arguments: str, notes: Sequence[str], listed: ReportModel
-    ) -> None:
+    ) -> Iterator[str]:
         from pytest_k8sha.results.terminal import Overview
 
         # The teardown came after the list, which otherwise says this.
@@ -174,8 +171,7 @@ class RunOutcome:
         overview = Overview(
             self.model, self.before, self.exceptions, arguments, self._closing(code, notes)
         )
-        for line in overview.footer_lines():
-            console.say(line)
+        yield from overview.footer_lines()
 
     def _closing(self, code: int, notes: Sequence[str]) -> list[str]:
         from pytest_k8sha.results.terminal import short_path
