@@ -119,6 +119,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.experiments.writes.data_loss.stores import SqlRefused as SqlRefused
     from pytest_k8sha.experiments.writes.data_loss.writes import Record as Record
     from pytest_k8sha.experiments.writes.data_loss.writes import WriteOutcome as WriteOutcome
+    from pytest_k8sha.lint.chaos.linter import ManifestLinter as ManifestLinter
     from pytest_k8sha.lint.containers.pods import Container as Container
     from pytest_k8sha.lint.containers.pods import Scope as Scope
     from pytest_k8sha.lint.declarations import ALL_IMAGES as ALL_IMAGES
@@ -126,7 +127,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.lint.declarations import lint_rule as lint_rule
     from pytest_k8sha.lint.engine.finding import FieldPath as FieldPath
     from pytest_k8sha.lint.engine.finding import Rule as Rule
-    from pytest_k8sha.lint.for_systems.chaos_linters import ManifestLinter as ManifestLinter
     from pytest_k8sha.lint.for_systems.config_files import ConfigFormat as ConfigFormat
     from pytest_k8sha.lint.for_systems.custom_resources import PassiveResources as PassiveResources
     from pytest_k8sha.lint.for_systems.support import LintSupport as LintSupport

@@ -22,7 +22,7 @@ Capabilities are short strings. A check names those that it needs in ``requires`
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
@@ -30,6 +30,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import apiservers
 from pytest_k8sha.clusters.kube.simulated_nodes import is_simulated
+from pytest_k8sha.core.catalogue.system_checks import alternatives
 from pytest_k8sha.core.errors import (
     ApiError,
     K8shaError,
@@ -41,7 +42,6 @@ from pytest_k8sha.core.errors import (
 )
 from pytest_k8sha.core.kubernetes.node_status import is_cordoned
 from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
-from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
@@ -118,12 +118,12 @@ class Capabilities:
         return {**self.known, **{name: str(count) for name, count in self.counts.items()}}
 
 
-def alternatives(requirement: str) -> list[str]:
-    """Returns the API groups that meet a requirement ``any:POINT``; an empty list for any other requirement."""
-    family, _, point = requirement.partition(":")
-    if family != "any":
-        return []
-    return [item.api_group for item in ExtensionPoint[Any](point)]
+def lacks_system(capabilities: Capabilities, groups: Collection[str]) -> bool:
+    """Returns whether a cluster is known to serve none of a system's API groups. A failed discovery proves nothing."""
+    served_or_unknown = {*capabilities.known, *capabilities.unread, *capabilities.forbidden}
+    return bool(groups) and served_or_unknown.isdisjoint(
+        {"api", *(f"api:{group or 'core'}" for group in groups)}
+    )
 
 
 def check_words(requires: Iterable[str]) -> None:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from difflib import get_close_matches
 
 LISTED = 3
 """The number of names that a message lists by default."""
@@ -59,3 +60,10 @@ def csv_cell(value: object) -> object:
         r"[+-]?\d+(\.\d+)?", text
     )
     return f"'{text}" if is_formula else text
+
+
+def nearest(name: str, candidates: Iterable[str]) -> str | None:
+    """Returns the candidate that is most similar to ``name`` in any case, or None if none is close."""
+    names = {candidate.lower(): candidate for candidate in candidates}
+    matches = get_close_matches(name[:80].lower(), names, n=1)
+    return names[matches[0]] if matches else None

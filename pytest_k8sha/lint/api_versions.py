@@ -5,10 +5,14 @@ from __future__ import annotations
 from dataclasses import dataclass
 from difflib import get_close_matches
 from functools import cache, partial
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import object_types
 from pytest_k8sha.clusters.kube.normalize import group_of
 from pytest_k8sha.core.yaml_io.tree import Node
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.objects import Object
 
 _KINDS = {
     "v1": "ConfigMap Endpoints LimitRange Namespace Node PersistentVolume PersistentVolumeClaim Pod PodTemplate "
@@ -147,3 +151,8 @@ def _unknown_kind(version: str, kind: str) -> NotServed | None:
             f"write the apiVersion of its own API group, or one of these kinds: {kinds}",
         )
     return None
+
+
+def is_custom(obj: Object) -> bool:
+    """Whether an object is a custom resource, and not one of Kubernetes' own kinds."""
+    return "." in obj["apiVersion"] and not class_of(obj["apiVersion"], obj["kind"])

@@ -40,6 +40,7 @@ class Declaration:
     kinds: tuple[tuple[str, str], ...]
     images: tuple[str, ...]
     files: ConfigFormat | TextFormat | str
+    manifests: str
 
 
 def lint_rule[F: Callable[..., Any]](
@@ -47,6 +48,7 @@ def lint_rule[F: Callable[..., Any]](
     kinds: Iterable[tuple[str, str]] = (),
     images: Iterable[str] = (),
     files: ConfigFormat | TextFormat | str = "",
+    manifests: str = "",
 ) -> Callable[[F], F]:
     """Declares a function that yields the findings of ``rules``::
 
@@ -62,13 +64,15 @@ def lint_rule[F: Callable[..., Any]](
     - ``images``: each `Container` with an image from one of these repositories, or `ALL_IMAGES`.
     - ``files``: what the `ConfigFormat` or `TextFormat` describes. A text only describes the input of a function that
       the linter calls itself.
+    - ``manifests``: once, all manifests that are deployed together. The text says what the function reads in them.
     """
 
     def decorate(function: F) -> F:
-        declaration = Declaration(function, rules, tuple(kinds), tuple(images), files)
-        if not rules or sum(map(bool, (declaration.kinds, declaration.images, files))) != 1:
+        declaration = Declaration(function, rules, tuple(kinds), tuple(images), files, manifests)
+        inputs = (declaration.kinds, declaration.images, files, manifests)
+        if not rules or sum(map(bool, inputs)) != 1:
             raise UsageError(
-                "lint_rule needs a rule, and one of kinds, images and files",
+                "lint_rule needs a rule, and one of kinds, images, files and manifests",
                 value=function.__name__,
             )
 

@@ -5,28 +5,22 @@ applies it on a real control plane and completes a rollout."""
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from functools import cached_property
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.quantity import scaled
 from pytest_k8sha.core.kubernetes.rollouts import max_unavailable
 from pytest_k8sha.core.kubernetes.storage import claim_names
 from pytest_k8sha.core.yaml_io import tree
-from pytest_k8sha.lint import rules
-from pytest_k8sha.lint.engine import source, text_edits
 from pytest_k8sha.lint.engine.finding import Edit, LintFinding
-from pytest_k8sha.lint.engine.result import split
 from pytest_k8sha.lint.engine.text_edits import replaced
-from pytest_k8sha.lint.manifest_set import DEFAULT, ManifestSet
 from pytest_k8sha.models.workloads.budget_arithmetic import counts
 
 if TYPE_CHECKING:
-    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.lint.manifest_set import ManifestSet
     from pytest_k8sha.lint.sources.manifest import Manifest
     from pytest_k8sha.models.workloads.model import Workload
 
@@ -180,16 +174,6 @@ FIELD_FIXES = {"string-expected", "quoted-value", "wrong-type"}
 rejects the object as it is written, so no running object has the old value, even in an immutable field."""
 
 
-def edits_for(manifest: Manifest, check: str, result: Finding) -> tuple[Edit, ...]:
-    """Returns the edits for one result, based on this manifest alone."""
-    field = result.location.field
-    finding = LintFinding(
-        manifest.path, 0, 0, rules.rule_of(check), "note", field, result.seen, result.remedy
-    )
-    fixer = Fixer(ManifestSet([manifest], manifest.namespace or DEFAULT))
-    return fixer.with_fix(finding, manifest).edits
-
-
 def without_untested_edits(finding: LintFinding) -> LintFinding:
     """Returns a finding about a field, without its edits unless they are in `FIELD_FIXES`."""
     if finding.edits and finding.code not in FIELD_FIXES:
@@ -247,30 +231,11 @@ def _added(parent: tree.Node, name: str, value: str) -> tuple[Edit, ...]:
     return (Edit((line, column), (line, column), entry + separator),)
 
 
-def write(findings: Iterable[LintFinding]) -> list[LintFinding]:
-    """Writes the edits of the findings to their files, and returns those that were written. Raises `EnvironmentFailure`
-    for a file that cannot be written."""
-    by_path = grouped((finding.path, finding) for finding in findings if finding.edits)
-    return [written for path, fixable in by_path.items() for written in _write(Path(path), fixable)]
-
-
-def _write(path: Path, findings: list[LintFinding]) -> list[LintFinding]:
-    """Leaves the file unchanged if the edits would change any field other than those of the findings."""
-    text = source.read(path)
-    chosen = text_edits.apart(findings)
-    intended = {_LIST_PARTS.sub("", finding.field) for finding in chosen}
-
-    def is_safe(new: str) -> bool:
-        changed = {_LIST_PARTS.sub("", field) for _, field, _ in _scalars(text) ^ _scalars(new)}
-        return bool(changed) and changed <= intended
-
-    _, newline = split(text)
-    new = text_edits.fixed(text, chosen, newline, is_safe)
-    if new is None:
-        return []
-
-    source.write(path, new)
-    return chosen
+def is_safe(old: str, new: str, findings: list[LintFinding]) -> bool:
+    """Whether the edits of the findings change their own fields, and no others."""
+    intended = {_LIST_PARTS.sub("", finding.field) for finding in findings}
+    changed = {_LIST_PARTS.sub("", field) for _, field, _ in _scalars(old) ^ _scalars(new)}
+    return bool(changed) and changed <= intended
 
 
 def _scalars(text: str) -> set[tuple[int, str, Any]]:

@@ -16,27 +16,29 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field, replace
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.runtime import garbage_collection
-from pytest_k8sha.lint import certainty, fixes, rule_runner, rules
+from pytest_k8sha.core.text import listed
+from pytest_k8sha.lint import fixes, rule_runner, rules
 from pytest_k8sha.lint.api_versions import class_of
 from pytest_k8sha.lint.engine.finding import LintFinding, Rule
-from pytest_k8sha.lint.engine.result import LintResult, apart_by_comments, split
+from pytest_k8sha.lint.engine.result import NOTHING_EVALUATED, LintResult, apart_by_comments, split
 from pytest_k8sha.lint.for_systems import config_files, text_files
-from pytest_k8sha.lint.for_systems.chaos_linters import CHAOS_LINTERS
 from pytest_k8sha.lint.for_systems.system_rules import rules_for
 from pytest_k8sha.lint.manifest_rules import empty_selectors
+from pytest_k8sha.lint.output import counted
 from pytest_k8sha.lint.sources import objects, origins, refusals, skipped
 from pytest_k8sha.lint.sources.applied_sets import applied_sets
 from pytest_k8sha.lint.sources.unrendered import KIND, KUSTOMIZATIONS, text_of
 from pytest_k8sha.lint.sources.variables import has_likely_placeholder
 from pytest_k8sha.lint.tenants import definitions
 from pytest_k8sha.lint.validation import REFUSED
+from pytest_k8sha.lint.whole_set import Inputs, WholeSet
 from pytest_k8sha.models.routes import unresolved_addresses
 from pytest_k8sha.models.workloads.purposes import purposes
 
@@ -49,7 +51,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.lint.sources.roots import Rendering
     from pytest_k8sha.lint.sources.skipped import Skipped
 
-NOTHING_EVALUATED = 5
 NO_INPUT = "no-input"
 """The cause code of LNT-001 for a path that does not exist, and for standard input that cannot be read."""
 _MANIFEST_KEY = re.compile(r"(?im)^[\s{\"-]*(apiVersion|kind)\b")
@@ -124,28 +125,51 @@ class Result(LintResult):
         return self.has_unchecked_manifests and not (self.judged or has_result)
 
     @property
-    def unreadable(self) -> bool:
-        return any(f.rule is objects.UNREADABLE for f in self.findings)
-
-    @property
     def exit_code(self) -> int:
-        """2 if an input could not be read, 1 if there are errors, 5 if no rule applied to any object, otherwise 0.
-        For a gate: 2 if an input does not exist, 1 if a finding fails, 5 if it missed everything, otherwise 0."""
-        if self.is_gate:
-            return self._gate_exit_code()
-        if self.unreadable:
-            return 2
-        if self.count("error"):
-            return 1
-        return NOTHING_EVALUATED if self.nothing_checked else 0
+        """For a gate: 2 if an input does not exist, 1 if a finding fails, 5 if it missed everything, otherwise 0."""
+        if not self.is_gate:
+            return super().exit_code
 
-    def _gate_exit_code(self) -> int:
         failing = [finding for finding in self.findings if self.fails(finding)]
         if any(finding.code == NO_INPUT for finding in failing):
             return 2
         if failing:
             return 1
         return NOTHING_EVALUATED if self.missed_everything else 0
+
+    def remarks(self) -> list[str]:
+        lines = [*self.notes, *skipped.summary(self.skipped)]
+        if self.nothing_checked and self.objects:
+            lines.append("nothing was checked: no rule applies to any of the objects")
+        elif self.nothing_checked:
+            lines.append("nothing was checked")
+
+        if self.unresolved_addresses:
+            settings = listed(list(dict.fromkeys(self.unresolved_addresses)), skipped.NAMED)
+            lines.append(f"addresses of Services that are not in these manifests: {settings}")
+        if self.unknown:
+            results = counted(len(self.unknown), "result")
+            lines.append(
+                f"{results} unknown from the manifests alone: --format json gives the reasons"
+            )
+        if self.judged:
+            checks = ", ".join(rules.NEED_A_CLUSTER)
+            lines.append(f"not checked, because they need a cluster: {checks}")
+        return lines
+
+    def details(self) -> dict[str, Any]:
+        unknown = [
+            {"rule": rule, "subject": subject, "reason": reason}
+            for rule, subject, reason in self.unknown
+        ]
+        return {
+            "accepted": [finding.as_dict() for finding in self.accepted],
+            "notes": self.notes,
+            "skipped": [asdict(entry) for entry in self.skipped],
+            "renderable": sorted(self.renderings.renderable),
+            "unknown": unknown,
+            "need_a_cluster": rules.NEED_A_CLUSTER,
+        }
 
 
 @garbage_collection.paused()
@@ -167,15 +191,10 @@ def lint(texts: Texts, *, namespace: str = "", strict: bool = False) -> Result:
     result.objects = len(manifests) + result.judged
     result.skipped += _unchecked_config_map_keys(manifests)
 
-    inputs = _inputs(manifest_texts, manifests)
-    renderings = _renderings_by_file(texts)
+    inputs = _inputs(manifest_texts, manifests, texts.renderings)
     incomplete = _incomplete_paths(documents, findings)
     for applied in applied_sets(documents, incomplete, namespace, all_rendered=texts.complete):
-        for finding in _lint_set(applied, inputs, result):
-            if finding.severity == "warning" and certainty.is_certain(finding, applied, renderings):
-                findings.append(replace(finding, has_broken_cause=True))
-            else:
-                findings.append(finding)
+        findings += _lint_set(applied, inputs, result)
 
     for entry in inputs.rules:
         for rule in entry.repositories:
@@ -204,7 +223,9 @@ def _unchecked_config_map_keys(manifests: Iterable[Manifest]) -> Iterator[Skippe
             yield replace(manifest.as_skipped(reason), type="file", name=name, kind="")
 
 
-def _inputs(texts: list[Text], manifests: list[Manifest]) -> rule_runner.Inputs:
+def _inputs(
+    texts: list[Text], manifests: list[Manifest], renderings: Iterable[Rendering]
+) -> Inputs:
     by_kind = grouped(((manifest.group, manifest.kind), manifest.data) for manifest in manifests)
     system_rules = rules_for(text.text for text in texts)
 
@@ -214,16 +235,8 @@ def _inputs(texts: list[Text], manifests: list[Manifest]) -> rule_runner.Inputs:
         if release is not None and release.variables is not None and not release.values:
             substituted.add(text.path)
 
-    return rule_runner.Inputs(by_kind, system_rules, substituted)
-
-
-def _renderings_by_file(texts: Texts) -> dict[str, Rendering]:
-    """Returns the rendering that each manifest file is applied with."""
-    renderings = {}
-    for rendering in texts.renderings:
-        for file in rendering.package.manifests:
-            renderings[str(file)] = rendering
-    return renderings
+    by_file = {str(file): each for each in renderings for file in each.package.manifests}
+    return Inputs(by_kind, system_rules, substituted, by_file)
 
 
 def _incomplete_paths(
@@ -357,21 +370,13 @@ def _read(text: Text, result: Result) -> objects.Document:
     return objects.Document(findings=findings)
 
 
-def _lint_set(
-    applied: ManifestSet, inputs: rule_runner.Inputs, result: Result
-) -> Iterator[LintFinding]:
+def _lint_set(applied: ManifestSet, inputs: Inputs, result: Result) -> Iterator[LintFinding]:
     """Yields the findings about one set. Adds to ``result`` what was judged, what is unknown, and what was skipped."""
     # By identity, because a manifest is not hashable. Each step removes the manifests that it has checked.
     unchecked = {id(manifest): manifest for manifest in applied.manifests}
 
     yield from _run_checks(applied, result, unchecked)
-    yield from _run_lint_rules(applied, inputs, result, unchecked)
-
-    for manifest, violations in definitions.custom_resources(applied):
-        for violation in violations:
-            yield replace(violation, object=manifest.ref)
-        if unchecked.pop(id(manifest), None):
-            result.skipped.append(manifest.as_skipped(skipped.FIELDS_ONLY))
+    yield from _run_lint_rules(WholeSet(applied, inputs), result, unchecked)
 
     for manifest in unchecked.values():
         if not _is_checked_with_another(manifest, applied):
@@ -427,21 +432,24 @@ def _by_kind_and_name(manifests: Iterable[Manifest]) -> dict[tuple[str, str, str
 
 
 def _run_lint_rules(
-    applied: ManifestSet, inputs: rule_runner.Inputs, result: Result, unchecked: dict[int, Manifest]
+    whole_set: WholeSet, result: Result, unchecked: dict[int, Manifest]
 ) -> Iterator[LintFinding]:
     """Yields the findings of the rules that `lint_rule` declares."""
-    of_rules = rule_runner.run(applied, inputs)
-    yield from of_rules.findings
+    yield from rule_runner.run(whole_set)
 
-    result.unknown += of_rules.unknown
-    for manifest in of_rules.without_parser:
+    result.unknown += whole_set.unknown
+    for manifest in whole_set.without_parser:
         result.skipped.append(manifest.as_skipped(skipped.NO_SHELL_PARSER))
 
-    for manifest in of_rules.checked:
+    for manifest in whole_set.checked:
         # A rule about a release does not check what the release deploys.
         if not skipped.is_release(manifest.group, manifest.kind):
             result.judged += 1
             unchecked.pop(id(manifest), None)
+
+    for manifest in whole_set.fields_checked:
+        if unchecked.pop(id(manifest), None):
+            result.skipped.append(manifest.as_skipped(skipped.FIELDS_ONLY))
 
 
 def _is_checked_with_another(manifest: Manifest, applied: ManifestSet) -> bool:
@@ -504,6 +512,9 @@ def reason_for(manifest: Manifest) -> str:
     # This test avoids importing the chaos rules for every other custom resource.
     if "chaos" not in manifest.group:
         return ""
+
+    from pytest_k8sha.lint.chaos.linter import CHAOS_LINTERS
+
     if any(linter.group == manifest.group for linter in CHAOS_LINTERS):
         return "run k8sha chaos lint on the file"
     return ""

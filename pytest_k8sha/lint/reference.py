@@ -1,15 +1,16 @@
-"""Describes the rules of ``k8sha lint`` from their declarations, for ``k8sha explain`` and the reference page."""
+"""Describes the linter's rules from their declarations, for ``k8sha explain`` and the reference pages."""
 
 from __future__ import annotations
 
+from itertools import groupby
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.lint import rule_runner
+from pytest_k8sha.lint.chaos import linter as chaos
 from pytest_k8sha.lint.declarations import ALL_IMAGES, Declaration, declared_in
 from pytest_k8sha.lint.for_systems.config_files import CONFIG_FORMATS
 from pytest_k8sha.lint.for_systems.system_rules import LINT_RULES
 from pytest_k8sha.lint.for_systems.text_files import TEXT_FORMATS, TextFormat
-from pytest_k8sha.lint.relations import evaluation
 from pytest_k8sha.lint.sources import objects, refusals
 
 if TYPE_CHECKING:
@@ -78,6 +79,27 @@ case. Accepted findings are under `accepted`. `renderable` lists the charts and 
 """
 
 
+CHAOS_PREFACE = """\
+# Rules of `k8sha chaos lint`
+
+`k8sha chaos lint FILE…` reads the manifests of chaos engines without a cluster. It reports what the API server would
+reject, what the engine would silently drop, and what would be reported as injected but change nothing. It also reads
+K8shaExperiment files, with the engine manifests in them. The ids never change.
+This page is generated from the code by `k8sha chaos rules --markdown`.
+
+- Exit code: 2 when a file cannot be read, 1 with errors, 5 without any experiment, else 0.
+  `--strict` makes warnings errors.
+- `--json` and `--sarif` (SARIF 2.1.0) print the findings for programs.
+- `--fix` applies the remedies that need no decision. It keeps comments, and skips anchors, flow style and JSON
+  that it would have to move. Rules that it can fix are marked.
+- A comment `# k8sha: allow CHL-406` on the line of a finding, or alone on the line above, allows that rule there. The
+  summary and `--json` report how many findings were allowed.
+- `--schemas DIR` takes the structure from CRDs instead of the bundled fields.
+"""
+
+_CHAOS_SECTIONS = {"CHL-0": "Files, objects and structure", "CHL-7": "Annotations and status"}
+
+
 def declarations() -> list[Declaration]:
     """Returns the declarations of the linter and of all installed systems."""
     for_files = [entry.mistakes for entry in TEXT_FORMATS] + [
@@ -88,7 +110,7 @@ def declarations() -> list[Declaration]:
         for entry in (rule_runner.BUILT_IN, *LINT_RULES)
         for declaration in entry.declarations
     ]
-    return [*declared_in(objects, refusals, evaluation), *listed, *declared_in(*for_files)]
+    return [*declared_in(objects, refusals), *listed, *declared_in(*for_files)]
 
 
 def rules() -> dict[Rule, list[str]]:
@@ -102,7 +124,7 @@ def rules() -> dict[Rule, list[str]]:
 
 def _inputs(declaration: Declaration) -> list[str]:
     """Describes what a rule's function reads."""
-    files = declaration.files
+    files = declaration.files or declaration.manifests
     if isinstance(files, TextFormat):
         return [f"the configuration of {files.program}"]
     if files:
@@ -126,14 +148,33 @@ def descriptions() -> dict[str, dict[str, Any]]:
 
 
 def markdown() -> str:
-    """Returns the reference page of all rules."""
+    """Returns the reference page of ``k8sha lint``."""
     parts = [PREFACE]
     for rule, reads in rules().items():
-        parts += [
-            f"## {rule.id}\n",
-            f"**{rule.title}** ({rule.severity}). {rule.why}\n",
-            f"Remedy: {rule.remedy}.\n",
-        ]
-        parts += [f"`--fix` {rule.fix}.\n"] if rule.fix else []
-        parts.append(f"Reads: {', '.join(reads)}.\n")
+        parts += [f"## {rule.id}\n", *_paragraphs(rule), f"Reads: {', '.join(reads)}.\n"]
     return "\n".join(parts)
+
+
+def chaos_markdown() -> str:
+    """Returns the reference page of ``k8sha chaos lint``."""
+    preface = CHAOS_PREFACE
+    titles = dict(_CHAOS_SECTIONS)
+    for engine in chaos.CHAOS_LINTERS:
+        titles.update(engine.sections)
+        if engine.note:
+            preface += f"- {engine.note}\n"
+
+    parts = [preface]
+    # A section has the rules whose ids start alike, such as CHL-4 for CHL-401.
+    for prefix, section in groupby(chaos.rules(), key=lambda rule: rule.id[:5]):
+        parts.append(f"## {titles.get(prefix, prefix)}\n")
+        for rule in section:
+            parts += [f"### {rule.id}\n", *_paragraphs(rule)]
+    return "\n".join(parts)
+
+
+def _paragraphs(rule: Rule) -> list[str]:
+    paragraphs = [f"**{rule.title}** ({rule.severity}). {rule.why}\n", f"Remedy: {rule.remedy}.\n"]
+    if rule.fix:
+        paragraphs.append(f"`--fix` {rule.fix}.\n")
+    return paragraphs

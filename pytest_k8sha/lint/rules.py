@@ -10,13 +10,12 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.dependencies.routes import ROUTE_KINDS
 from pytest_k8sha.core.catalogue.check_index import bundled_checks, functions_for, installed_checks
 from pytest_k8sha.core.catalogue.declaration import spec_of
-from pytest_k8sha.core.catalogue.system_checks import CHECKS
+from pytest_k8sha.core.catalogue.system_checks import third_party_checks
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Severity as CheckSeverity
-from pytest_k8sha.core.registry import systems
+from pytest_k8sha.lint.api_versions import is_custom
 from pytest_k8sha.lint.engine.finding import Rule, Severity
-from pytest_k8sha.lint.rule_runner import is_custom
 from pytest_k8sha.models.workloads.resource_checks import resource_rule_of
 
 if TYPE_CHECKING:
@@ -65,21 +64,16 @@ def _judge_custom_resources(applied: ManifestSet) -> Iterator[tuple[str, Finding
         return
 
     by_kind = grouped(((m.data["apiVersion"], m.kind), m.data) for m in custom)
-    needed = functions_for(by_kind)
-    for system in systems():
-        # Importing the checks of all systems takes longer than linting most folders.
-        if system.built_in and not any(name.startswith(f"{system.package}.") for name in needed):
+    # Importing the checks of all systems takes longer than linting most folders.
+    for function in (*functions_for(by_kind), *third_party_checks().values()):
+        rule = resource_rule_of(function)
+        spec = spec_of(function)
+        if not rule or not spec:
             continue
 
-        for function in CHECKS.provided_by(system):
-            rule = resource_rule_of(function)
-            spec = spec_of(function)
-            if not rule or not spec:
-                continue
-
-            for obj in by_kind.get((rule.api_version, rule.kind), ()):
-                for result in rule.evaluate(obj):
-                    yield spec.id, result
+        for obj in by_kind.get((rule.api_version, rule.kind), ()):
+            for result in rule.evaluate(obj):
+                yield spec.id, result
 
 
 @cache

@@ -14,13 +14,13 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from pytest_k8sha.clusters.capabilities import lacks_system
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.catalogue.check_index import function_of
 from pytest_k8sha.core.catalogue.system_checks import (
     INDEX_FILE,
     SYSTEM_ABSENT,
     api_groups,
-    lacks_system,
 )
 from pytest_k8sha.core.errors import (
     ConnectionDisabled,

@@ -103,6 +103,7 @@ def lint(
     """
     from pytest_k8sha.core.runtime import garbage_collection
     from pytest_k8sha.lint import fixes
+    from pytest_k8sha.lint.engine import fixer
 
     has_pipe = any(str(path) == "-" or path.is_fifo() or path.is_char_device() for path in paths)
     if fix and has_pipe:
@@ -131,7 +132,7 @@ def lint(
         # An object may have further findings once it is fixed, so lint again until no fix is written.
         while fix:
             classified = _classify(replace(result, notes=[]), rules)
-            written = fixes.write(classified.findings)
+            written = fixer.write(classified.findings, fixes.is_safe)
             if not written:
                 break
             fixed += written
@@ -225,10 +226,9 @@ def _earlier(
 def _show(result: Result, fixed: list[LintFinding], format_: str) -> None:
     """Prints the result in the chosen format."""
     from pytest_k8sha.lint import output
-    from pytest_k8sha.lint.engine.output import fixed_line, line
 
     if format_ == "openreports":
-        from pytest_k8sha.results.formats import openreports
+        from pytest_k8sha.lint.results import openreports
 
         console.dump(openreports.of_lint(result))
     elif format_ == "sarif":
@@ -238,6 +238,8 @@ def _show(result: Result, fixed: list[LintFinding], format_: str) -> None:
     elif result.is_gate:
         from pytest_k8sha.lint.results import text
 
-        console.raw("\n".join([*map(fixed_line, fixed), *map(line, text.lines(result))]))
+        console.raw(
+            "\n".join([*map(output.fixed_line, fixed), *map(output.line, text.lines(result))])
+        )
     else:
         console.raw("\n".join(output.text(result, fixed)))  # each line is escaped

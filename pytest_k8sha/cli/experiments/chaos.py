@@ -3,16 +3,12 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.experiments import chaos_run
 from pytest_k8sha.core.errors import UsageError
-
-if TYPE_CHECKING:
-    from pytest_k8sha.lint.engine.shapes import Bundle
 
 
 @click.group("chaos")
@@ -51,21 +47,20 @@ def lint(
 
     Exit code 2 when a file cannot be read, 1 with errors, 5 without any experiment, else 0.
     """
+    from pytest_k8sha.lint import output
     from pytest_k8sha.lint.chaos import linter
-    from pytest_k8sha.lint.chaos.fix import fix_file
-    from pytest_k8sha.lint.engine import output
 
     if sarif and as_json:
         raise UsageError(
             "the standard output is JSON or SARIF, not both", remedy="pass either --json or --sarif"
         )
 
-    bundle = _bundle(schemas)
+    bundle = linter.load_schemas(schemas) if schemas else None
     files = linter.files(paths)
     fixed = []
     if fix:
         for path in files:
-            fixed += fix_file(path, bundle)
+            fixed += linter.fix_file(path, bundle)
 
     result = linter.lint(files, bundle, strict=strict)
     if sarif:
@@ -75,8 +70,6 @@ def lint(
     else:
         for line in output.text(result, fixed):
             console.say(line)
-        if not result.objects:
-            console.say("nothing was checked: the files contain no experiment")
 
     ctx.exit(result.exit_code)
 
@@ -87,9 +80,9 @@ def lint(
 @options.debug
 def rules(*, markdown: bool, as_json: bool) -> None:
     """List every rule of the linter."""
-    from pytest_k8sha.lint.chaos import catalogue
+    from pytest_k8sha.lint.chaos import linter
 
-    all_rules = catalogue.rules()
+    all_rules = linter.rules()
     if as_json:
         fields = ("id", "severity", "title", "why", "remedy", "fix")
         entries = []
@@ -99,7 +92,9 @@ def rules(*, markdown: bool, as_json: bool) -> None:
         return
 
     if markdown:
-        console.say(catalogue.markdown().rstrip())
+        from pytest_k8sha.lint import reference  # imports the rules for manifests too
+
+        console.say(reference.chaos_markdown().rstrip())
         return
 
     rows = []
@@ -111,10 +106,3 @@ def rules(*, markdown: bool, as_json: bool) -> None:
 
 
 chaos.add_command(chaos_run.run)
-
-
-def _bundle(schemas: Path | None) -> Bundle | None:
-    """Returns the schemas in a folder of CRDs. None stands for the bundled ones."""
-    from pytest_k8sha.lint.for_systems.chaos_linters import load_schemas
-
-    return load_schemas(schemas) if schemas is not None else None

@@ -44,10 +44,10 @@ def function_of(check_id: str) -> str:
     return entry["function"] if entry else ""
 
 
-def functions_for(kinds: Container[tuple[str, ...]]) -> list[str]:
-    """Returns ``MODULE:NAME`` of each bundled `resource_check` that lints one of these apiVersions and kinds."""
+def functions_for(kinds: Container[tuple[str, ...]]) -> list[Any]:
+    """Imports each bundled `resource_check` that lints one of these apiVersions and kinds."""
     entries = index_file.read()["checks"].values()
-    return [entry["function"] for entry in entries if tuple(entry.get("kind", ())) in kinds]
+    return [_load(entry["function"]) for entry in entries if tuple(entry.get("kind", ())) in kinds]
 
 
 def _spec_from(entry: dict[str, Any]) -> CheckSpec:

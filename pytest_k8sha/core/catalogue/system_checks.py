@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.core.catalogue import index_file
 from pytest_k8sha.core.catalogue.declaration import SUITES, Catalogue, CheckSpec, include, spec_of
@@ -17,9 +17,6 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.registry import ExtensionPoint, System, has_third_party_systems, systems
 from pytest_k8sha.core.settings import bundled
-
-if TYPE_CHECKING:
-    from pytest_k8sha.clusters.capabilities import Capabilities
 
 CheckFunction = Callable[..., Any]
 
@@ -121,14 +118,20 @@ def third_party_checks() -> dict[str, CheckFunction]:
     }
 
 
+def alternatives(requirement: str) -> list[str]:
+    """Returns the API groups that meet a requirement ``any:POINT``; an empty list for any other requirement."""
+    family, _, point = requirement.partition(":")
+    if family != "any":
+        return []
+    return [item.api_group for item in ExtensionPoint[Any](point)]
+
+
 def api_groups(spec: CheckSpec, function: str = "") -> set[str]:
     """Returns the API groups that show whether the system of a check is on a cluster.
 
     These are the groups of the kinds that the check requires, or else those that its system reads. Empty for a check of
     the core that requires no kind. With ``function``, the ``MODULE:NAME`` of a bundled check, no checks are imported.
     """
-    from pytest_k8sha.clusters.capabilities import alternatives
-
     groups: set[str] = set()
     for need in spec.requires:
         groups.update(alternatives(need))
@@ -155,14 +158,6 @@ def _system_of(spec: CheckSpec, function: str) -> System | None:
         if function.startswith(f"{system.package}."):
             return system
     return None
-
-
-def lacks_system(capabilities: Capabilities, groups: Collection[str]) -> bool:
-    """Returns whether a cluster is known to serve none of a system's API groups. A failed discovery proves nothing."""
-    served_or_unknown = {*capabilities.known, *capabilities.unread, *capabilities.forbidden}
-    return bool(groups) and served_or_unknown.isdisjoint(
-        {"api", *(f"api:{group or 'core'}" for group in groups)}
-    )
 
 
 def omitted(results: Collection[Mapping[str, Any]]) -> list[bool]:

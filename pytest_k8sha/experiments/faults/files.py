@@ -7,7 +7,7 @@ is reported with its line.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -17,10 +17,14 @@ from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.yaml_io import encoding, values
 from pytest_k8sha.core.yaml_io.documents import Document, line_of, parse
 from pytest_k8sha.core.yaml_io.models import validate
-from pytest_k8sha.experiments.faults.manifests import checked, format_of, spec_from_manifest
+from pytest_k8sha.experiments.faults.manifests import (
+    checked,
+    format_of,
+    lint_errors,
+    spec_from_manifest,
+)
 from pytest_k8sha.experiments.faults.spec import API_VERSION, CHAOS_MANIFESTS, KIND, ExperimentSpec
-from pytest_k8sha.lint.chaos import k8sha_experiment
-from pytest_k8sha.lint.chaos.linter import Linter
+from pytest_k8sha.experiments.faults.terms import validation_message
 
 
 def load(paths: Iterable[Path], **terms: Any) -> list[ExperimentSpec]:
@@ -29,25 +33,30 @@ def load(paths: Iterable[Path], **terms: Any) -> list[ExperimentSpec]:
     ``terms`` are fields of a K8shaExperiment spec. They apply to engine manifests, which have no such fields (see
     `pytest_k8sha.experiments.faults.manifests`). Raises `FileProblems` with all errors of all files.
     """
-    # One linter for all files, so that it notices an object that two of them define.
-    linter = Linter(accept=terms.get("accept", ()))
-    return _load([(path, None) for path in paths], linter, terms)
+    return _load([(path, None) for path in paths], terms.get("accept", ()), terms)
 
 
 def load_for_test(texts: Mapping[Path, str]) -> list[ExperimentSpec]:
     """Like `load`, for files whose placeholders are filled in. A test may still move the experiments to its own
     namespace, so a system namespace is left to the preflight check."""
-    return _load(texts.items(), Linter(accept=["system"]), {})
+    return _load(list(texts.items()), ["system"], {})
 
 
 def _load(
-    sources: Iterable[tuple[Path, str | None]], linter: Linter, terms: dict[str, Any]
+    sources: Sequence[tuple[Path, str | None]], accept: Collection[str], terms: dict[str, Any]
 ) -> list[ExperimentSpec]:
     """Each source is a path, with its text if that has been read already."""
     problems: list[FileProblem] = []
     experiments: list[ExperimentSpec] = []
+    to_lint: list[tuple[str, str]] = []
     for path, text in sources:
-        experiments += _load_file(path, text, linter, problems, terms)
+        experiments += _load_file(path, text, to_lint, problems, terms)
+
+    # The files are linted together, because two of them may define the same object.
+    if to_lint:
+        problems = lint_errors(to_lint, accept) + problems
+        paths = [str(path) for path, _ in sources]
+        problems.sort(key=lambda problem: paths.index(problem.path))
 
     counts = Counter(experiment.name for experiment in experiments)
     for name, count in sorted(counts.items()):
@@ -62,9 +71,14 @@ def _load(
 
 
 def _load_file(
-    path: Path, text: str | None, linter: Linter, problems: list[FileProblem], terms: dict[str, Any]
+    path: Path,
+    text: str | None,
+    to_lint: list[tuple[str, str]],
+    problems: list[FileProblem],
+    terms: dict[str, Any],
 ) -> list[ExperimentSpec]:
-    """Returns the valid experiments of one file, and adds its errors to ``problems``."""
+    """Returns the valid experiments of one file, and adds its errors to ``problems``. Adds its path and text to
+    ``to_lint`` if it has the manifest of an engine."""
     if text is None:
         try:
             text = encoding.read(path)
@@ -80,7 +94,7 @@ def _load_file(
     if is_valid_yaml and not documents:
         problems.append(FileProblem(str(path), 0, "", "is empty"))
     if is_valid_yaml and any(_has_manifest(document) for document, _ in documents):
-        problems += _lint_errors(path, text, linter)
+        to_lint.append((str(path), text))
 
     experiments = []
     for document, lines in documents:
@@ -124,15 +138,6 @@ def _has_manifest(document: Any) -> bool:
     return bool(format_of(document) or format_of(value_at(document, "spec.manifest.object")))
 
 
-def _lint_errors(path: Path, text: str, linter: Linter) -> Iterator[FileProblem]:
-    for finding in linter.text(text, str(path)):
-        # `_read_document` reports the errors in the settings of the experiment.
-        is_about_settings = finding.rule in {k8sha_experiment.WRONG, k8sha_experiment.TERM}
-        if finding.severity == "error" and not is_about_settings:
-            message = f"{finding.message} ({finding.rule.id}; {finding.remedy})"
-            yield FileProblem(finding.path, finding.line, finding.field, message)
-
-
 def _read_document(
     path: str,
     document: Any,
@@ -151,18 +156,17 @@ def _read_document(
         problems.append(_unexpected_kind(path, document, lines))
         return None
 
-    describe = k8sha_experiment.validation_message
     try:
         if is_manifest:
             build = partial(spec_from_manifest, document, **terms)
-            spec, errors = validate(build, describe=describe)
+            spec, errors = validate(build, describe=validation_message)
         else:
             build = partial(ExperimentSpec.model_validate, document)
-            spec, errors = validate(build, lines, describe=describe)
+            spec, errors = validate(build, lines, describe=validation_message)
 
         # The engine validates its manifest only in a spec that is otherwise valid.
         if spec is not None:
-            spec, errors = validate(partial(checked, spec), describe=describe)
+            spec, errors = validate(partial(checked, spec), describe=validation_message)
     except UsageError as error:
         problems.append(FileProblem(path, line_of(lines, document, ["kind"]), "", str(error)))
         return None

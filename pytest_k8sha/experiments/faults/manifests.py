@@ -7,12 +7,16 @@ from its ``k8sha.dev/NAME`` annotations, or from the caller.
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Collection, Sequence
 from typing import Any
 
 from pytest_k8sha.core import yaml_io
-from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.errors import FileProblem, UsageError
+from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.experiments.faults.spec import CHAOS_MANIFESTS, ExperimentSpec, ManifestFormat
 from pytest_k8sha.experiments.faults.terms import PREFIX, TERMS, unknown_annotations
+
+_LINTERS: ExtensionPoint[Callable[..., list[FileProblem]]] = ExtensionPoint("ManifestLinter.errors")
 
 
 def format_of(document: Any) -> ManifestFormat | None:
@@ -22,6 +26,13 @@ def format_of(document: Any) -> ManifestFormat | None:
         if manifest_format.api_version == version:
             return manifest_format
     return None
+
+
+def lint_errors(texts: Sequence[tuple[str, str]], accept: Collection[str]) -> list[FileProblem]:
+    """Returns the errors that the linters of the engines find. ``texts`` has the path and the text of each file, and
+    ``accept`` the preflight risks that the caller accepts."""
+    problems = [problem for errors in _LINTERS for problem in errors(texts, accept)]
+    return list(dict.fromkeys(problems))  # each linter reports a document that is not an object
 
 
 def checked(order: ExperimentSpec) -> ExperimentSpec:

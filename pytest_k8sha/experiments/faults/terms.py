@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import Any
 
-from pytest_k8sha.lint.engine.structure import nearest
+from pytest_k8sha.core.text import nearest
 
 GROUP = "k8sha.dev"
 PREFIX = f"{GROUP}/"
@@ -15,6 +16,9 @@ TOUCHED = f"{PREFIX}touched"
 
 TERMS = ("hold", "blastRadius", "seed", "accept", "proveWithin", "recoverWithin", "measure")
 """The supported annotations. Each value is YAML, and means the same as that field of a K8shaExperiment."""
+
+ANY_NAMESPACE = "my-namespace"
+"""Stands for ``${namespace}`` before a test fills it in. It has the same length, so findings keep their columns."""
 
 
 def unknown_annotations(annotations: Iterable[object]) -> dict[str, str]:
@@ -27,3 +31,10 @@ def unknown_annotations(annotations: Iterable[object]) -> dict[str, str]:
             hint = f"did you mean {PREFIX}{suggestion}? " if suggestion else ""
             problems[name] = f"unknown annotation; {hint}allowed: {', '.join(TERMS)}"
     return problems
+
+
+def validation_message(mistake: Any) -> str:
+    """Returns the message for one of pydantic's errors."""
+    if mistake["type"] == "extra_forbidden":
+        return "unknown field"
+    return str(mistake["msg"]).removeprefix("Value error, ")

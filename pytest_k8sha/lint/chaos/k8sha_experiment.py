@@ -4,12 +4,17 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.experiments.faults.terms import ACCEPT, GROUP, PREFIX, unknown_annotations
+from pytest_k8sha.experiments.faults.terms import (
+    ACCEPT,
+    GROUP,
+    PREFIX,
+    unknown_annotations,
+    validation_message,
+)
 from pytest_k8sha.lint.engine.finding import Report, Rule
-from pytest_k8sha.lint.for_systems.chaos_linters import CHAOS_LINTERS
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node
@@ -107,26 +112,6 @@ def accepts(root: Node) -> Collection[str]:
         node = root.get("spec", "accept")
         return node.texts if node is not None else ()
     return re.findall(r"[a-z]+", root.text("metadata", "annotations", ACCEPT) or "")
-
-
-def drop_accepted(report: Report, begun: int, accepted: Collection[str]) -> None:
-    """Removes the findings about accepted risks, starting at the index ``begun``."""
-    dropped = {
-        rule
-        for linter in CHAOS_LINTERS
-        for risk, rule in linter.risk_rules.items()
-        if risk in accepted
-    }
-    report.findings[begun:] = [
-        finding for finding in report.findings[begun:] if finding.rule not in dropped
-    ]
-
-
-def validation_message(mistake: Any) -> str:
-    """Returns the message for one of pydantic's errors."""
-    if mistake["type"] == "extra_forbidden":
-        return "unknown field"
-    return str(mistake["msg"]).removeprefix("Value error, ")
 
 
 def _node(root: Node, path: tuple[int | str, ...]) -> Node:

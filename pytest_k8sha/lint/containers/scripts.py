@@ -83,11 +83,11 @@ _ASSIGNED = re.compile(
 _SHELL_VARIABLE = re.compile(r"(?<!\$)\$\{?([A-Za-z_]\w*)")
 
 
-@lint_rule(UNDEFINED, files="the scripts that a Flux Kustomization with postBuild applies")
+@lint_rule(UNDEFINED, manifests="the scripts that a Flux Kustomization with postBuild applies")
 def replaced_variables(whole_set: WholeSet) -> Iterator[Finding]:
     """Reports a script's own variable that is written as ``${NAME}``. Flux replaces that before the script runs."""
     for manifest in whole_set.applied.manifests:
-        if manifest.path not in whole_set.substituted:
+        if manifest.path not in whole_set.inputs.substituted:
             continue
         if (manifest.group, manifest.kind) not in _WITH_SCRIPTS:
             continue

@@ -1,4 +1,4 @@
-"""Code that all linters share: findings, schema checks, text edits and output formats.
+"""What both lint commands share: findings, their result, schema checks, text edits and the fixer.
 
 Start with `finding`.
 """

@@ -215,6 +215,7 @@ class LintFinding:
         rule = cast("Rule", finding.rule)
         severity = severity_of(finding)
         remedy = finding.remedy
+        is_certain = finding.code.partition(":")[0] in rule.broken_warnings
         return LintFinding(
             path,
             *position,
@@ -226,6 +227,7 @@ class LintFinding:
             (),
             finding.code,
             finding.object,
+            has_broken_cause=is_certain and severity == "warning",
         )
 
     @property

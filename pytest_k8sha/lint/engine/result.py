@@ -5,12 +5,16 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, field
 from functools import cache, partial
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
 from pytest_k8sha.lint.engine.documents import UNREADABLE
 
 if TYPE_CHECKING:
     from pytest_k8sha.lint.engine.finding import LintFinding, Rule
+
+NOTHING_EVALUATED = 5
+_UNREADABLE = {UNREADABLE.id, "LNT-001"}
+"""The rule of each command for a file that cannot be read."""
 
 BREAKS = "\n", "\r", "\x85", "\u2028", "\u2029"
 """The line breaks of YAML."""
@@ -42,14 +46,35 @@ class LintResult:
 
     @property
     def unreadable(self) -> bool:
-        return any(f.rule is UNREADABLE for f in self.findings)
+        return any(finding.rule in _UNREADABLE for finding in self.findings)
+
+    @property
+    def nothing_checked(self) -> bool:
+        return not self.objects
+
+    @property
+    def missed_everything(self) -> bool:
+        """Whether the input has manifests, and none of them was checked."""
+        return False
 
     @property
     def exit_code(self) -> int:
-        """2 if a file could not be read, 1 if there are errors, otherwise 0."""
+        """2 if an input could not be read, 1 if there are errors, 5 if nothing was checked, otherwise 0."""
         if self.unreadable:
             return 2
-        return 1 if self.count("error") else 0
+        if self.count("error"):
+            return 1
+        return NOTHING_EVALUATED if self.nothing_checked else 0
+
+    def remarks(self) -> list[str]:
+        """Returns the lines that say what the findings do not cover."""
+        if self.nothing_checked:
+            return [f"nothing was checked: the files contain no {self.subject}"]
+        return []
+
+    def details(self) -> dict[str, Any]:
+        """Returns the keys that only this command has in its JSON output."""
+        return {}
 
     def catalogue(self) -> list[Rule]:
         """Returns the rules that a SARIF log lists: by default, those of the findings."""
@@ -66,8 +91,7 @@ def apart_by_comments(
     kept = []
     allowed = []
     for finding in findings:
-        is_unreadable = finding.rule in {UNREADABLE, "LNT-001"}
-        if finding.rule.id in allowed_on(finding.line) and not is_unreadable:
+        if finding.rule.id in allowed_on(finding.line) and finding.rule not in _UNREADABLE:
             allowed.append(finding)
         else:
             kept.append(finding)

@@ -5,13 +5,13 @@ from __future__ import annotations
 import base64
 import re
 from collections.abc import Collection
-from difflib import get_close_matches
 from functools import lru_cache
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes import quantity, yaml_scalars
 from pytest_k8sha.core.safety.free_text import SENSITIVE, redact_text
 from pytest_k8sha.core.safety.redact import MASK
+from pytest_k8sha.core.text import nearest
 from pytest_k8sha.lint.engine.finding import Edit, Report, Rule
 from pytest_k8sha.lint.engine.text_edits import replaced, wrapped
 
@@ -203,13 +203,6 @@ def _report_unknown(
     remedy = f"remove it; fields of {parent}: {', '.join(sorted(shape.fields)) or 'none'}"
     remedy = f"write {near!r}" if near else remedy
     report.add(UNKNOWN, node, f"not a field of {report.api}{hint}", key=True, remedy=remedy)
-
-
-def nearest(name: str, candidates: object) -> str | None:
-    """Returns the candidate that is most similar to ``name``, or None if none is close."""
-    names = {str(k).lower(): str(k) for k in candidates}  # type: ignore[attr-defined]
-    matches = get_close_matches(name[:80].lower(), names, n=1)
-    return names[matches[0]] if matches else None
 
 
 def _check_scalar(report: Report, node: Node, shape: Shape) -> None:

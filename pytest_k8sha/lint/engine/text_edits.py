@@ -1,23 +1,18 @@
-"""Builds and applies the text edits of ``--fix``. Layouts that are not understood get no edit."""
+"""Builds the text edits of ``--fix``. Layouts that are not understood get no edit."""
 
 from __future__ import annotations
 
-import json
 import re
-from bisect import bisect_right, insort
-from collections.abc import Callable
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes import yaml_scalars
-from pytest_k8sha.lint.engine.finding import Edit, LintFinding, Report
+from pytest_k8sha.lint.engine.finding import Edit, Report
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node
 
 Edits = tuple[Edit, ...]
 
-_BREAK = re.compile("\r\n|[\n\r\x85\u2028\u2029]")
 _WORD = re.compile(r"[\w./-]+")
 
 
@@ -106,72 +101,3 @@ def comments_of(report: Report, node: Node, first: int, last: int) -> list[str]:
 
     rests = (report.lines[line][ends.get(line, 0) :].strip() for line in range(first, last + 1))
     return [rest for rest in rests if rest.startswith("#")]
-
-
-def apply(text: str, edits: list[Edit]) -> str:
-    """Applies edits that do not overlap. Edits at the same position keep their order."""
-    starts = [0, *(m.end() for m in _BREAK.finditer(text))]
-
-    def offset(position: tuple[int, int]) -> int:
-        line, column = position
-        if line < len(starts):
-            return min(starts[line] + column, len(text))
-        return len(text)
-
-    pieces = []
-    at = 0
-    for edit in sorted(edits, key=lambda e: (offset(e.start), offset(e.end))):
-        start = offset(edit.start)
-        end = offset(edit.end)
-        pieces += [text[at:start], edit.text]
-        if end == len(text) and text[-1:] not in {"\n", "\r"} and edit.text.endswith("\n"):
-            pieces[-1] = edit.text.rstrip("\r\n")  # do not add a final line break
-        at = end
-    return "".join([*pieces, text[at:]])
-
-
-def fixed(
-    text: str, findings: list[LintFinding], newline: str, is_safe: Callable[[str], bool]
-) -> str | None:
-    """Returns the text with the edits of the findings, which must not overlap. ``newline`` is its line break. None if
-    nothing changes, if JSON would not remain JSON, or if ``is_safe`` rejects the new text."""
-    edits = [
-        replace(edit, text=re.sub(r"\r?\n", newline, edit.text))
-        for finding in findings
-        for edit in finding.edits
-    ]
-    new = apply(text, edits)
-    if new == text or (is_json(text) and not is_json(new)):
-        return None
-    return new if is_safe(new) else None
-
-
-def apart(findings: list[LintFinding]) -> list[LintFinding]:
-    """Returns findings whose edits do not overlap, preferring the smaller edits."""
-    accepted: list[Edit] = []  # in the order of the text
-    chosen = []
-
-    def overlaps(edit: Edit) -> bool:
-        after = bisect_right(accepted, edit.end, key=lambda other: other.start)
-        return after > 0 and edit.start <= accepted[after - 1].end
-
-    for finding in sorted(
-        findings, key=lambda finding: max(edit.end[0] - edit.start[0] for edit in finding.edits)
-    ):
-        if not any(map(overlaps, finding.edits)):
-            for edit in finding.edits:
-                insort(accepted, edit, key=lambda other: (other.start, other.end))
-            chosen.append(finding)
-    return chosen
-
-
-def is_json(text: str) -> bool:
-    """Whether a text is JSON. kubectl reads a file that begins with ``{`` as JSON, so an edit must keep it JSON."""
-    if not text.lstrip().startswith("{"):
-        return False
-
-    try:
-        json.loads(text)
-    except ValueError, RecursionError:
-        return False
-    return True

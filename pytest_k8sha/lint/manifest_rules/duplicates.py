@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.lint.whole_set import WholeSet
 
 
-@lint_rule(CLAIMED_TWICE, files="the names of all objects")
+@lint_rule(CLAIMED_TWICE, manifests="the names of all objects")
 def defined_twice(whole_set: WholeSet) -> Iterator[Finding]:
     """Reports two different objects with one name, as when a chart cuts long names off. Those of two files are
     alternatives, and are linted separately."""

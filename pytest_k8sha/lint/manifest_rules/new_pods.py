@@ -32,7 +32,7 @@ _IMAGE_PLACEHOLDER = re.compile(
 )
 
 
-@lint_rule(REJECTED, files="security contexts")
+@lint_rule(REJECTED, manifests="security contexts")
 def rejected_by_kubelet(whole_set: WholeSet) -> Iterator[Finding]:
     """Reports what AVL-STA-006 finds without nodes."""
     for pod in whole_set.scope.pods:
@@ -45,7 +45,7 @@ def rejected_by_kubelet(whole_set: WholeSet) -> Iterator[Finding]:
                 yield REJECTED.failed(finding.code, at, finding.seen, finding.remedy)
 
 
-@lint_rule(REJECTED, files="image names")
+@lint_rule(REJECTED, manifests="image names")
 def invalid_images(whole_set: WholeSet) -> Iterator[Finding]:
     """Reports the image names that the kubelet cannot parse. It is a warning, because a tool may replace them."""
     for pod in whole_set.scope.pods:
@@ -64,7 +64,7 @@ def invalid_images(whole_set: WholeSet) -> Iterator[Finding]:
             )
 
 
-@lint_rule(REJECTED, files="ValidatingAdmissionPolicies")
+@lint_rule(REJECTED, manifests="ValidatingAdmissionPolicies")
 def denied_by_policies(whole_set: WholeSet) -> Iterator[Finding]:
     """Reports what AVL-STA-005 finds. It is a warning, because defaults and webhooks change a pod before that."""
     scope = whole_set.scope

@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.availability.workloads import conflicts
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.lint.manifest_rules import calls
+from pytest_k8sha.models.routes.ingresses import ingress_backends
 from pytest_k8sha.models.workloads.manifests import unknown_services
 
 if TYPE_CHECKING:
@@ -39,4 +39,4 @@ def backends(applied: ManifestSet) -> Iterator[Finding]:
         else:
             yield unknown_services(ingress, namespace)
 
-    yield from conflicts.ingress_backends(replace(applied.inventory, ingresses=checkable))
+    yield from ingress_backends(replace(applied.inventory, ingresses=checkable))

@@ -9,13 +9,14 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import cron
 from pytest_k8sha.core import durations
 from pytest_k8sha.core.kubernetes.pod_templates import TEMPLATE_PATHS
+from pytest_k8sha.lint.api_versions import is_custom
 from pytest_k8sha.lint.declarations import lint_rule
 from pytest_k8sha.lint.engine.finding import FieldPath, Rule, Severity
 from pytest_k8sha.lint.relations.paths import Field, find
@@ -35,9 +36,10 @@ from pytest_k8sha.lint.sources.variables import PLACEHOLDER
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.lint.engine.finding import LintFinding
     from pytest_k8sha.lint.manifest_set import ManifestSet
-    from pytest_k8sha.lint.relations.schema import Declared
     from pytest_k8sha.lint.sources.manifest import Manifest
+    from pytest_k8sha.lint.whole_set import WholeSet
 
 UNRESOLVED = Rule(
     "LNT-115",
@@ -96,6 +98,8 @@ class Evaluation:
 
     rules: Mapping[str, Rule]
     findings: list[Finding] = field(default_factory=list)
+    certain: set[int] = field(default_factory=set)
+    """The identities of the findings whose consequence is certain."""
     unresolved: list[Link] = field(default_factory=list)
     checked: list[Object] = field(default_factory=list)
     conflicts: set[tuple[int, int, tuple[str | int, ...]]] = field(default_factory=set)
@@ -104,7 +108,7 @@ class Evaluation:
     def add(self, relation: Relation, at: FieldPath, problem: Problem, name: str = "") -> None:
         """Adds a finding about the value ``name``. The rule, code and remedy of the relation replace the general
         ones."""
-        code, message, remedy = problem
+        code, message, remedy, is_certain = problem
         general = next(
             (rule for rule in _RULES.values() if rule == relation.rule), _RULES[type(relation)]
         )
@@ -117,22 +121,43 @@ class Evaluation:
         severity: Severity = "error" if is_placed else relation.severity
 
         code = relation.code.replace("{name}", name) or (f"{code}:{name}" if name else code)
-        self.findings.append(rule.failed(code, at, message, relation.remedy or remedy, severity))
+        finding = rule.failed(code, at, message, relation.remedy or remedy, severity)
+        self.findings.append(finding)
+
+        # A system's rule names its own cause codes in `Rule.broken_warnings`.
+        if is_certain and not relation.code:
+            self.certain.add(id(finding))
 
 
 @lint_rule(
-    *_RULES.values(), files="the fields that Kubernetes' and each system's relations declare"
+    *_RULES.values(), manifests="the fields that Kubernetes' and each system's relations declare"
 )
-def evaluate(
-    applied: ManifestSet,
-    declared: Sequence[Declared],
-    counts: Mapping[tuple[Kind, str], int],
-    result: Evaluation,
-) -> None:
-    """Applies the declared relations to a set, and adds what it finds to ``result``."""
-    roots = _roots_by_kind(applied)
+def evaluate(whole_set: WholeSet) -> Iterator[LintFinding]:
+    """Applies the ``relations.yaml`` of Kubernetes and of the systems."""
+    result = _evaluation(whole_set)
+    for mistake in result.findings:
+        finding = whole_set.place(mistake)
+        if id(mistake) in result.certain and finding.severity == "warning":
+            finding = replace(finding, has_broken_cause=True)
+        yield finding
+
+    for obj in filter(is_custom, result.checked):
+        whole_set.note_checked(obj)
+
+    one_per_target = {(link.kind, link.namespace, link.name): link for link in result.unresolved}
+    for link in one_per_target.values():
+        reason = f"the manifests do not have the {link.kind[1]} {link.name} that it refers to"
+        whole_set.note_unknown(UNRESOLVED, link.source.data, reason)
+
+
+def _evaluation(whole_set: WholeSet) -> Evaluation:
+    inputs = whole_set.inputs
+    declarations = [each for entry in inputs.rules for each in entry.declarations]
+    result = Evaluation({rule.id: rule for each in declarations for rule in each.rules})
+
+    roots = _roots_by_kind(whole_set.applied)
     links: list[Link] = []
-    for kinds, relations in declared:
+    for kinds, relations in inputs.relations:
         for relation in relations:
             fields = list(_fields_at(roots, kinds, relation.at))
             if isinstance(relation, Reference):
@@ -141,12 +166,13 @@ def evaluate(
                     if link:
                         links.append(link)
             elif isinstance(relation, Claim):
-                _check_claims(relation, fields, result)
+                _check_claims(relation, fields, inputs.renderings, result)
             else:
                 _check_amounts(relation, [match for _, match in fields], result)
 
     # References come last, because whether one is a mistake depends on all the others.
-    _resolve(links, Resolver(applied, links, counts), result)
+    _resolve(links, Resolver(whole_set.applied, links, inputs.counts), result)
+    return result
 
 
 def _roots_by_kind(applied: ManifestSet) -> dict[Kind, list[tuple[Manifest, Field]]]:
@@ -233,7 +259,9 @@ def _check_schedules(schedule: Schedule, fields: Sequence[Field], result: Evalua
         except cron.CronError as error:
             second = "second, " if schedule.fields == 6 else ""
             remedy = f"write {second}minute, hour, day, month and day of the week"
-            result.add(schedule, at, ("invalid-schedule", f"{error}, so {schedule.effect}", remedy))
+            result.add(
+                schedule, at, Problem("invalid-schedule", f"{error}, so {schedule.effect}", remedy)
+            )
 
 
 def _runs(obj: Object, pattern: str) -> bool:
@@ -253,7 +281,10 @@ def _text(obj: Object, path: str, default: str = "") -> str:
 
 
 def _check_claims(
-    claim: Claim, fields: Sequence[tuple[Manifest, Field]], result: Evaluation
+    claim: Claim,
+    fields: Sequence[tuple[Manifest, Field]],
+    renderings: Mapping[str, object],
+    result: Evaluation,
 ) -> None:
     """Reports each object that claims a value which an earlier one has claimed."""
     owners: dict[tuple[str, ...], Manifest] = {}
@@ -269,9 +300,25 @@ def _check_claims(
 
             resource = claim.resource.replace("{name}", str(value))
             message = f"{owner.ref} also claims {resource}, so {claim.effect}"
-            result.add(
-                claim, at, ("claimed-twice", message, "change or remove one of the two"), str(value)
-            )
+            remedy = "change or remove one of the two"
+            is_certain = claim.certain and _has_rival(manifest, str(value), fields, renderings)
+            result.add(claim, at, Problem("claimed-twice", message, remedy, is_certain), str(value))
+
+
+def _has_rival(
+    claimant: Manifest,
+    value: str,
+    fields: Sequence[tuple[Manifest, Field]],
+    renderings: Mapping[str, object],
+) -> bool:
+    """Whether another object of the same file, chart or kustomization claims the value. Only those are sure to go to
+    the same cluster."""
+    origin = renderings.get(claimant.path, claimant.path)
+    for other, match in fields:
+        is_applied_with_it = renderings.get(other.path, other.path) == origin
+        if other is not claimant and str(match.value) == value and is_applied_with_it:
+            return True
+    return False
 
 
 def _amount(value: object) -> float | None:
@@ -324,8 +371,8 @@ def _check_limits(limit: Limit, fields: Sequence[Field], result: Evaluation) -> 
             result.add(limit, at, _contradiction(limit, low_text, high_text, at))
 
 
-def _contradiction(limit: Limit, low: str, high: str, at: FieldPath) -> tuple[str, str, str]:
-    """Returns the cause code, message and remedy for a violated limit."""
+def _contradiction(limit: Limit, low: str, high: str, at: FieldPath) -> Problem:
+    """Returns the problem for a violated limit."""
     keys = [step for step in at.path if isinstance(step, str)]
     code = f"contradiction:{keys[-1]}"
 
@@ -340,7 +387,7 @@ def _contradiction(limit: Limit, low: str, high: str, at: FieldPath) -> tuple[st
         changes.append("raise the first value")
     if not limit.less[0].isdecimal():
         changes.append("lower the second value")
-    return code, message, ", or ".join(changes)
+    return Problem(code, message, ", or ".join(changes), limit.certain)
 
 
 def _check_quorums(quorum: Quorum, fields: Sequence[Field], result: Evaluation) -> None:
@@ -359,7 +406,7 @@ def _check_quorums(quorum: Quorum, fields: Sequence[Field], result: Evaluation) 
         if count > 0 and count % 2 == 0:
             message = f"{count} voting members tolerate no more failures than {count - 1}; {quorum.effect}"
             better = count + 1 if count < 6 else count - 1  # some operators refuse 7 or 9
-            result.add(quorum, members[0].at, ("even-quorum", message, f"run {better}"))
+            result.add(quorum, members[0].at, Problem("even-quorum", message, f"run {better}"))
 
 
 def _number_of_members(value: object) -> int:

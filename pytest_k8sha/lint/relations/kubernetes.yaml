@@ -23,11 +23,13 @@ Pod:
     less: "[--leader-elect-renew-deadline]"
     than: "[--leader-elect-lease-duration]"
     effect: the program exits when it starts its leader election
+    certain: true
   - at: spec.containers[].{command,args}
     less: "[--leader-elect-retry-period]"
     factor: 1.2
     than: "[--leader-elect-renew-deadline]"
     effect: the program exits when it starts its leader election
+    certain: true
 CronJob.batch:
   limits:
   - at: spec
@@ -65,13 +67,21 @@ StorageClass.storage.k8s.io:
     effect: a claim without a class gets whichever was created last
 PriorityClass.scheduling.k8s.io:
   claims:
-  - {at: globalDefault, resource: to be the default class, within: {}, effect: the API server refuses the second one}
+  - at: globalDefault
+    resource: to be the default class
+    within: {}
+    effect: the API server refuses the second one
+    certain: true
 PersistentVolumeClaim:
   references:
   - {at: spec.storageClassName, to: StorageClass.storage.k8s.io, effect: no volume is provisioned}
   - {at: spec.volumeName, to: PersistentVolume, any_namespace: true, effect: the claim stays pending}
   claims:
-  - {at: spec.volumeName, resource: "the volume {name}", within: {}, effect: one of the claims stays pending}
+  - at: spec.volumeName
+    resource: the volume {name}
+    within: {}
+    effect: one of the claims stays pending
+    certain: true
 StatefulSet.apps:
   references:
   - at: spec.volumeClaimTemplates[].spec.storageClassName
@@ -101,10 +111,12 @@ Service:
     resource: the node port {name}
     within: {}
     effect: one cluster accepts only one of the Services
+    certain: true
   - at: spec[!clusterIP=None].clusterIP
     resource: the cluster IP {name}
     within: {}
     effect: one cluster accepts only one of the Services
+    certain: true
 HorizontalPodAutoscaler.autoscaling:
   references:
   - at: spec.scaleTargetRef.name

@@ -9,9 +9,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
-from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.objects import annotations_of, value_at
 from pytest_k8sha.lint.engine.finding import FieldPath
 from pytest_k8sha.lint.relations.paths import Field, find
 from pytest_k8sha.lint.relations.schema import Kind, Reference, kinds_in
@@ -23,9 +23,17 @@ if TYPE_CHECKING:
 _CLUSTER_SCOPED = re.compile(r"Cluster[A-Z].*|.+Class")
 _COPIED = re.compile("reflect|replicat|sync")
 """Matches the annotations that ask a controller to copy an object to other namespaces."""
+_FILLED_IN = re.compile("generat|inject|replicat")
+"""Matches the annotations that ask a controller to fill in a ConfigMap or Secret."""
 
-Problem = tuple[str, str, str]
-"""A cause code, a message and a remedy."""
+
+class Problem(NamedTuple):
+    """A violated relation. A missing object is never certain: it may exist in the cluster, and not in the files."""
+
+    code: str
+    message: str
+    remedy: str
+    is_certain: bool = False
 
 
 @dataclass(frozen=True, eq=False)
@@ -133,7 +141,8 @@ class Resolver:
         if len(targets) == 1 and has_conditions:
             yield from _unmet(link, targets[0])
         elif len(targets) == 1:
-            yield from _misuses(link, targets[0])
+            yield from _missing_keys(link, targets[0], self.applied)
+            yield from _not_admitted(link, targets[0])
         elif not targets and not has_conditions:
             yield from self._missing_target(link)
 
@@ -150,7 +159,9 @@ class Resolver:
         where = f" in {link.namespace}" if link.namespace else ""
         message = f"it refers to {kind} {link.name}{where}, but the manifests have {instead}"
         remedy = f"correct the reference, or create the {kind}{where}"
-        yield code, f"{message}; unless it is created elsewhere, {link.reference.effect}", remedy
+        yield Problem(
+            code, f"{message}; unless it is created elsewhere, {link.reference.effect}", remedy
+        )
 
     def _sign(self, link: Link) -> tuple[str, str] | None:
         """Returns the cause code of a missing target, and what the manifests have instead."""
@@ -232,7 +243,7 @@ class Resolver:
         """The custom resources that contain each word."""
         mentions = defaultdict(set)
         for manifest in self.applied.manifests:
-            if "." in manifest.group and not manifest.group.endswith(".k8s.io"):
+            if _is_of_add_on(manifest):
                 text = f"{manifest.data.get('spec')} {manifest.name if 'Secret' in manifest.kind else ''}"
                 for token in re.findall(r"[\w-]+", text) + re.findall(r"[\w.-]+", text):
                     mentions[token].add(id(manifest))
@@ -248,9 +259,13 @@ def _unmet(link: Link, target: Manifest) -> Iterator[Problem]:
     effect = reference.effect
     values = {str(match.value) for match in find(Field(target.data, FieldPath(target.data)), path)}
     if reference.excludes and values:
-        yield "excluded-field", f"{name} sets {path}, so {effect}", f"remove {path} from {name}"
+        yield Problem(
+            "excluded-field", f"{name} sets {path}, so {effect}", f"remove {path} from {name}"
+        )
     elif reference.requires and not (values or reference.member):
-        yield "missing-field", f"{name} has no {path}, so {effect}", f"set {path} in {name}"
+        yield Problem(
+            "missing-field", f"{name} has no {path}, so {effect}", f"set {path} in {name}"
+        )
     elif reference.member and values and "$" not in "".join(values):
         roots = Field(link.field.siblings, link.field.at), Field(source, FieldPath(source))
         members = {
@@ -259,7 +274,12 @@ def _unmet(link: Link, target: Manifest) -> Iterator[Problem]:
         absent = ", ".join(sorted(member for member in members if "$" not in member))
         if absent:
             message = f"{name} has only {', '.join(sorted(values))}, not {absent}, so {effect}"
-            yield "missing-member", message, f"use one of these, or add {absent} to {name}"
+            yield Problem(
+                "missing-member",
+                message,
+                f"use one of these, or add {absent} to {name}",
+                is_certain=True,
+            )
 
 
 def _target_kind(reference: Reference, siblings: Mapping[str, Any]) -> Kind | None:
@@ -278,15 +298,11 @@ def _target_kind(reference: Reference, siblings: Mapping[str, Any]) -> Kind | No
     return None
 
 
-def _misuses(link: Link, target: Manifest) -> Iterator[Problem]:
-    """Yields why a target that exists cannot serve the reference."""
-    if target.kind in {"ConfigMap", "Secret"}:
-        yield from _missing_keys(link, target)
-    yield from _not_admitted(link, target)
-
-
-def _missing_keys(link: Link, target: Manifest) -> Iterator[Problem]:
+def _missing_keys(link: Link, target: Manifest, applied: ManifestSet) -> Iterator[Problem]:
     """Reports the keys that a reference names and that its ConfigMap or Secret lacks."""
+    if target.kind not in {"ConfigMap", "Secret"}:
+        return
+
     keys: set[object] = set()
     for section in ("data", "stringData", "binaryData"):
         keys.update(target.data.get(section) or ())
@@ -297,7 +313,60 @@ def _missing_keys(link: Link, target: Manifest) -> Iterator[Problem]:
     for key, _, _ in find(reference, "{key,items[].key,valuesKey}"):
         if isinstance(key, str) and key not in keys and "$" not in key:
             message = f"{target.kind} {target.name} has no key {key}, so {link.reference.effect}"
-            yield "missing-key", message, "add the key, or correct the reference"
+            is_certain = not _may_get_keys(link, applied) and not _is_unused_volume(link)
+            yield Problem(
+                "missing-key", message, "add the key, or correct the reference", is_certain
+            )
+
+
+def _may_get_keys(link: Link, applied: ManifestSet) -> bool:
+    """Whether a controller or a Job may add keys to the ConfigMap or Secret that a reference names."""
+    for manifest in applied.manifests:
+        if manifest.ref != link.source.ref and _may_write(manifest, link.name):
+            return True
+    return False
+
+
+def _may_write(manifest: Manifest, name: str) -> bool:
+    """Whether a manifest asks for, or allows, a change to the ConfigMap or Secret with this name."""
+    if manifest.kind in {"ConfigMap", "Secret"}:
+        asks_controller = any(_FILLED_IN.search(key) for key in annotations_of(manifest.data))
+        is_token = manifest.data.get("type") == "kubernetes.io/service-account-token"
+        return manifest.name == name and (asks_controller or is_token)
+
+    if manifest.kind in {"Role", "ClusterRole"}:
+        return any(_allows_change(rule, name) for rule in manifest.data.get("rules") or ())
+
+    if not _is_of_add_on(manifest):
+        return False
+
+    spec = manifest.root.get("spec")
+    nodes = spec.walk() if spec else ()
+    return manifest.name == name or any(
+        node.value == name or name in node.entries for node in nodes
+    )
+
+
+def _allows_change(rule: Mapping[str, list[str]], name: str) -> bool:
+    may_write = not {"update", "patch", "*"}.isdisjoint(rule.get("verbs") or ())
+    return may_write and name in (rule.get("resourceNames") or ())
+
+
+def _is_of_add_on(manifest: Manifest) -> bool:
+    return "." in manifest.group and not manifest.group.endswith(".k8s.io")
+
+
+def _is_unused_volume(link: Link) -> bool:
+    """Whether a reference is in a volume that no container mounts. The kubelet does not set up such a volume."""
+    path = link.field.at.path
+    if "volumes" not in path or "." in link.source.group:
+        return False
+
+    depth = path.index("volumes")
+    pod: Any = value_at(link.source.data, ".".join(map(str, path[:depth])))
+    volume = pod["volumes"][path[depth + 1]]
+    mounts = find(Field(pod, link.field.at), "{containers,initContainers}[].volumeMounts[].name")
+    return all(mount.value != volume.get("name") for mount in mounts)
 
 
 def _not_admitted(link: Link, target: Manifest) -> Iterator[Problem]:
@@ -317,4 +386,6 @@ def _not_admitted(link: Link, target: Manifest) -> Iterator[Problem]:
     admit = (
         f"add {home} to {path.removesuffix('[]')} of {name} and to the namespaces of its controller"
     )
-    yield "namespace-not-admitted", message, f"move this object to {target.namespace}, or {admit}"
+    yield Problem(
+        "namespace-not-admitted", message, f"move this object to {target.namespace}, or {admit}"
+    )

@@ -70,6 +70,8 @@ class Claim(Relation):
     resource: str
     within: Mapping[str, str] = field(default_factory=lambda: {"metadata.namespace": ""})
     """Paths with their defaults."""
+    certain: bool = False
+    """Whether one of the objects cannot work. A warning then counts as broken, if they are applied together."""
 
 
 @dataclass(kw_only=True, eq=False)
@@ -84,6 +86,8 @@ class Limit(Relation):
     factor: float = 1
     defaults: Sequence[str | int | None] = (None, None)
     zero_is_limit: bool = False
+    certain: bool = False
+    """Whether the object cannot work. A warning then counts as broken."""
 
 
 @dataclass(kw_only=True, eq=False)

@@ -8,7 +8,7 @@ from itertools import groupby
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.lint.engine.output import remedy_line
+from pytest_k8sha.lint.output import remedy_line
 from pytest_k8sha.lint.results.problems import ranked
 from pytest_k8sha.lint.sources.skipped import FIELDS_ONLY, NO_OBJECTS, NOT_A_MANIFEST, Skipped
 from pytest_k8sha.results.labels import plural

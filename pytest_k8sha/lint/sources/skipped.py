@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
 from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.lint.output import counted
 
 
 @dataclass(frozen=True)
@@ -52,6 +54,9 @@ NOT_RENDERED = "remote or generated; pipe the rendered manifests to k8sha lint -
 NEEDS_VALUE = "needs a value"
 PATCH = "invalid alone, but its path suggests a patch"
 NO_OBJECTS = "no objects"
+NAMED = 5
+"""How many names a line about skipped input lists."""
+
 NO_RULE = "no rule for the kind"
 FIELDS_ONLY = "only the fields were validated"
 TEMPLATE = "a template; lint the rendered file"
@@ -81,3 +86,22 @@ class Skipped:
 def is_release(group: str, kind: str) -> bool:
     """Whether objects of this API group and kind deploy a chart or a repository."""
     return kind in RELEASES.get(group, ())
+
+
+def summary(skipped: Sequence[Skipped]) -> Iterator[str]:
+    """Yields one line for each type and reason. Objects for which there is no rule are counted by kind."""
+    groups: dict[tuple[str, str], Counter[str]] = {}
+    for entry in skipped:
+        is_counted_by_kind = entry.type == "object" and entry.reason in {NO_RULE, FIELDS_ONLY}
+        name = entry.kind if is_counted_by_kind else entry.name
+        groups.setdefault((entry.type, entry.reason), Counter())[name] += 1
+
+    for (type_, reason), names in groups.items():
+        shown = ", ".join(_with_count(name, count) for name, count in names.most_common(NAMED))
+        if len(names) > NAMED:
+            shown = f"{shown} and {len(names) - NAMED} more in --format json"
+        yield f"not checked: {counted(names.total(), type_)} ({reason}): {shown}"
+
+
+def _with_count(name: str, count: int) -> str:
+    return name if count == 1 else f"{name} ({count})"

@@ -18,8 +18,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.lint.containers.pods import Scope
-    from pytest_k8sha.lint.manifest_set import ManifestSet
     from pytest_k8sha.lint.sources.manifest import Manifest
+    from pytest_k8sha.lint.whole_set import WholeSet
 
 SCHEMA = Rule(
     "LNT-084",
@@ -81,9 +81,10 @@ def definition(crd: Object, scope: Scope) -> Iterator[Finding]:
             yield DEFINITION.failed("no-status-subresource", field, message, remedy, "warning")
 
 
-@lint_rule(SCHEMA, DEFINITION, files="a custom resource whose definition is in the manifests")
-def custom_resources(applied: ManifestSet) -> Iterator[tuple[Manifest, list[LintFinding]]]:
-    """Yields each custom resource whose definition is in the manifests, with its violations of the schema."""
+@lint_rule(SCHEMA, DEFINITION, manifests="a custom resource whose definition is in the manifests")
+def custom_resources(whole_set: WholeSet) -> Iterator[LintFinding]:
+    """Reports the custom resources that violate the schema of a definition in the manifests."""
+    applied = whole_set.applied
     for crd in applied.inventory.objects(GROUP, KIND):
         group = value_at(crd, "spec.group")
         kind = value_at(crd, "spec.names.kind")
@@ -105,7 +106,10 @@ def custom_resources(applied: ManifestSet) -> Iterator[tuple[Manifest, list[Lint
             findings = _violations(manifest, shapes)
             if manifest is first_in_same_file:
                 findings.append(_same_file(manifest))
-            yield manifest, findings
+
+            whole_set.fields_checked.append(manifest)
+            for finding in findings:
+                yield replace(finding, object=manifest.ref)
 
 
 def _first_written_in(path: str, manifests: list[Manifest]) -> Manifest | None:

@@ -225,7 +225,7 @@ def pod_security(namespace: Object, _: Scope) -> Iterator[Finding]:
 
 
 @lint_rule(
-    REJECTED, files="pod templates, with their Namespace and its ResourceQuotas and LimitRanges"
+    REJECTED, manifests="pod templates, with their Namespace and its ResourceQuotas and LimitRanges"
 )
 def refused_pods(whole_set: WholeSet) -> Iterator[Finding]:
     """Reports the pods that their namespace's Pod Security level, LimitRanges or ResourceQuotas reject.

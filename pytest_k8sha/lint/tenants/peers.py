@@ -77,7 +77,7 @@ def policy_mistakes(spec: Object, at: FieldPath, scope: Scope) -> Iterator[Findi
     yield from _dns_protocols(spec, at, scope)
 
 
-@lint_rule(PEERS, files="the Services of the pods that a NetworkPolicy selects")
+@lint_rule(PEERS, manifests="the Services of the pods that a NetworkPolicy selects")
 def service_ports(whole_set: WholeSet) -> Iterator[Finding]:
     """Reports a rule that allows the port of a Service. A policy sees only the port that the Service translates it to.
 
@@ -121,7 +121,7 @@ def _namespaces_of(peer: Object, policy: Object, whole_set: WholeSet) -> list[st
     ]
 
 
-@lint_rule(PEERS, files="the pods of a NetworkPolicy's namespace")
+@lint_rule(PEERS, manifests="the pods of a NetworkPolicy's namespace")
 def separate_selectors(whole_set: WholeSet) -> Iterator[Finding]:
     """Reports a podSelector that selects nothing, and was probably meant for the namespaceSelector beside it."""
     applied = whole_set.applied

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.experiments.faults import files
 from pytest_k8sha.experiments.faults.abort import Abort
+from pytest_k8sha.experiments.faults.terms import ANY_NAMESPACE
 from pytest_k8sha.experiments.faults.variables import filled_texts
 from pytest_k8sha.experiments.probes.objective import Objective
-from pytest_k8sha.lint.chaos.linter import ANY_NAMESPACE
 from pytest_k8sha.plugin.item_state import has_chaos_marker
 
 if TYPE_CHECKING:

@@ -13,7 +13,7 @@ from xml.etree import ElementTree as ET
 from pytest_k8sha.core import files
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.lint.engine.sarif import MAX_RESULTS, sarif_log, sarif_notification, sarif_rule
+from pytest_k8sha.core.sarif import MAX_RESULTS, sarif_log, sarif_notification, sarif_rule
 from pytest_k8sha.results import copies
 from pytest_k8sha.results.dependencies.text import as_dot
 from pytest_k8sha.results.findings import Offender, foreign_clusters, of_result, offenders

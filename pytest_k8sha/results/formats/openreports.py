@@ -1,4 +1,4 @@
-"""Exports the results of a run or of the linter as Report and ClusterReport objects of OpenReports."""
+"""Exports the results of a run as Report and ClusterReport objects of OpenReports."""
 
 from __future__ import annotations
 
@@ -19,8 +19,6 @@ from pytest_k8sha.results.findings import foreign_clusters, of_result
 from pytest_k8sha.results.threshold import is_open, unproved
 
 if TYPE_CHECKING:
-    from pytest_k8sha.lint.engine.finding import LintFinding
-    from pytest_k8sha.lint.linter import Result as LintResult
     from pytest_k8sha.results.model import ReportModel, Result
 
 MAX_SIZE = 1_000_000
@@ -28,8 +26,6 @@ MAX_SIZE = 1_000_000
 _OUTCOMES = ("fail", "error", "warn", "skip", "pass")
 """The results of OpenReports, the most important first."""
 _SEVERITIES = ("critical", "high", "medium", "low", "")
-_LINT = {"error": ("fail", "high"), "warning": ("warn", "medium"), "note": ("warn", "low")}
-"""The result and the severity in OpenReports for each severity of the linter."""
 
 Entry = dict[str, Any]
 
@@ -37,9 +33,9 @@ Entry = dict[str, Any]
 def of_run(model: ReportModel) -> dict[str, Any]:
     """Returns a List with the reports of each cluster. Only a check that passed is a ``pass``."""
     # What concerns the whole run is repeated in the report of each cluster.
-    about_run = [_entry("run", "error", problem) for problem in unproved(model)]
+    about_run = [report_entry("run", "error", problem) for problem in unproved(model)]
     if model.filter_notice:
-        about_run.append(_entry("run", "skip", model.filter_notice))
+        about_run.append(report_entry("run", "skip", model.filter_notice))
 
     foreign = foreign_clusters(model)
     by_report = {}
@@ -48,7 +44,7 @@ def of_run(model: ReportModel) -> dict[str, Any]:
         for result in cluster.results:
             entries += _of_result(result, foreign=cluster.name in foreign)
         by_report[f"run-{cluster.name or 'fleet'}"] = entries
-    return _list(by_report or {"run-fleet": about_run})
+    return report_list(by_report or {"run-fleet": about_run})
 
 
 def _of_result(result: Result, *, foreign: bool) -> Iterator[Entry]:
@@ -64,7 +60,7 @@ def _of_result(result: Result, *, foreign: bool) -> Iterator[Entry]:
         outcome: str, message: str, ref: ObjectRef | None = None, code: str = "", **properties: str
     ) -> Entry:
         message += " (on a copy)" if result.on_copy else ""
-        fields = _entry(
+        fields = report_entry(
             result.name, outcome, message, ref, code, cluster=result.cluster, **properties
         )
         return fields | {key: value for key, value in shared.items() if value}
@@ -97,44 +93,7 @@ def _of_result(result: Result, *, foreign: bool) -> Iterator[Entry]:
         )
 
 
-def of_lint(result: LintResult) -> dict[str, Any]:
-    """Returns a List with the findings of the linter, and with what it did not check."""
-    entries = []
-    for rule, subject, reason in result.unknown:
-        entries.append(_entry(rule, "error", f"{subject}: {reason}"))
-    for skipped in result.skipped:
-        entries.append(_entry("not-checked", "skip", f"{skipped.name}: {skipped.reason}"))
-    for finding in (*result.findings, *result.accepted):
-        entries.append(_lint_entry(finding, finding.accepted))
-    for finding in result.allowed:
-        entries.append(_lint_entry(finding, "by a comment"))
-    return _list({"lint": entries})
-
-
-def _lint_entry(finding: LintFinding, accepted: str) -> Entry:
-    """Returns the entry for a finding of the linter. An accepted one is a ``skip``, and an unchecked one an
-    ``error``.
-    """
-    outcome, severity = _LINT[finding.severity]
-    if accepted:
-        outcome = "skip"
-    elif finding.is_unchecked:
-        outcome = "error"
-
-    entry = _entry(
-        finding.rule.id,
-        outcome,
-        finding.message,
-        finding.object,
-        finding.code,
-        file=f"{finding.path}:{finding.line}",
-        remedy=finding.remedy,
-        accepted=accepted,
-    )
-    return entry | {"severity": severity}
-
-
-def _entry(
+def report_entry(
     policy: str,
     outcome: str,
     message: str,
@@ -167,7 +126,7 @@ def _entry(
     }
 
 
-def _list(entries: dict[str, list[Entry]]) -> dict[str, Any]:
+def report_list(entries: dict[str, list[Entry]]) -> dict[str, Any]:
     """Returns a List with one Report for each name and namespace, and a ClusterReport for the other entries."""
     items = []
     for name, results in entries.items():

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import GROUP
 from pytest_k8sha.extension import ManifestLinter
-from pytest_k8sha.lint.chaos.catalogue import rules_in
 from pytest_k8sha.lint.chaos.chaos_mesh import (
     application_faults,
     legacy,
@@ -17,12 +17,13 @@ from pytest_k8sha.lint.chaos.chaos_mesh import (
     selectors,
     timing,
 )
+from pytest_k8sha.lint.chaos.linter import rules_in
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node
+    from pytest_k8sha.lint.chaos.linter import Identity
     from pytest_k8sha.lint.engine.finding import Report
     from pytest_k8sha.lint.engine.shapes import Bundle
-    from pytest_k8sha.lint.for_systems.chaos_linters import Identity
 
 MODULES = (objects, legacy, selectors, timing, network, pods, application_faults, orchestration)
 
@@ -45,7 +46,7 @@ def _check(report: Report, root: Node, bundle: Bundle | None, shared: bool) -> I
 
 CHAOS_LINTERS = [
     ManifestLinter(
-        schemas.GROUP,
+        GROUP,
         rules_in(*MODULES),
         _check,
         load_schemas=schemas.from_folder,

@@ -8,7 +8,7 @@ from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.lint.engine.structure import nearest
+from pytest_k8sha.core.text import nearest
 from pytest_k8sha.systems.prometheus import promql
 
 if TYPE_CHECKING:

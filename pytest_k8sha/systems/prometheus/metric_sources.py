@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core.catalogue.system_checks import lacks_system
+from pytest_k8sha.clusters.capabilities import lacks_system
 from pytest_k8sha.core.errors import FileProblem
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.yaml_io.documents import parse_file

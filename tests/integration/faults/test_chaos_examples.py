@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from pytest_k8sha.lint.chaos.fix import fix
 from pytest_k8sha.lint.chaos.linter import Linter
+from tests.chaos_linting import fix
 from tests.third_party import data
 
 CURRENT, OLD = "v2", "v1"

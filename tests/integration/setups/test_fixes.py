@@ -10,6 +10,7 @@ import yaml
 
 from pytest_k8sha.core.errors import ApiError, WaitTimeout
 from pytest_k8sha.lint import fixes
+from pytest_k8sha.lint.engine import fixer
 from pytest_k8sha.lint.linter import lint
 from pytest_k8sha.lint.sources import files
 from tests.integration.setups.helpers.lab import Lab
@@ -121,7 +122,7 @@ def test_a_rollout_completes_after_the_fix(lab: Lab, tmp_path: Path, case: str) 
         lab.cluster.wait(workload, namespace=namespace, timeout=60)
 
     applied = set()
-    while written := fixes.write(lint(files.read([path])).findings):
+    while written := fixer.write(lint(files.read([path])).findings, fixes.is_safe):
         applied |= {
             finding.code if finding.rule.id == "LNT-002" else finding.rule.id for finding in written
         }

@@ -23,7 +23,7 @@ from pytest_k8sha.experiments.faults.engine import Observation, Plan
 from pytest_k8sha.experiments.faults.manifests import spec_from_manifest as as_order
 from pytest_k8sha.lint.chaos.chaos_mesh import schemas
 from pytest_k8sha.lint.chaos.chaos_mesh.schemas import Shape
-from pytest_k8sha.lint.chaos.linter import Linter
+from tests.chaos_linting import lint_object
 from tests.kind.chaos_mesh import mesh_daemon
 from tests.kind.chaos_mesh.mesh_rig import Stage, chaos
 
@@ -51,7 +51,7 @@ def inject(
         )
     manifest = chaos(kind, stage.space, "one", spec, blastRadius="100%", proveWithin="90s", **terms)
     bounded = MeshObject.of(as_order(manifest)).bounded().object
-    assert [finding for finding in Linter().manifest(bounded) if finding.severity == "error"] == []
+    assert [finding for finding in lint_object(bounded) if finding.severity == "error"] == []
     try:
         report = stage.experiment(manifest).run()
     except K8shaError as error:
@@ -208,7 +208,7 @@ def test_an_admitted_fault_that_is_never_injected_is_reported_as_not_injected(st
                 kind, stage.space, "one", {**spec, "duration": "120s"}, blastRadius="100%"
             )
             assert [
-                finding for finding in Linter().manifest(manifest) if finding.severity == "error"
+                finding for finding in lint_object(manifest) if finding.severity == "error"
             ] == [], kind
             order, engine = as_order(manifest), ChaosMesh(stage.cluster, meter=AlwaysPresent())
             running[kind] = (engine, Plan(order, engine.resolve(order).targets))
@@ -285,7 +285,7 @@ def test_a_check_of_status_is_no_fault(stage: Stage) -> None:
         "metadata": {"name": "check", "namespace": stage.space},
         "spec": {"mode": "Continuous", "type": "HTTP", "intervalSeconds": 1, "http": http},
     }
-    assert [f for f in Linter().manifest(manifest) if f.severity == "error"] == []
+    assert [f for f in lint_object(manifest) if f.severity == "error"] == []
     checks = stage.cluster.resource(API_VERSION, "StatusCheck")
     checks.create(manifest, stage.space)
     checks.delete("check", stage.space)

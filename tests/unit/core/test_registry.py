@@ -14,7 +14,7 @@ import pytest
 
 from pytest_k8sha import extension
 from pytest_k8sha.checks.undo_handlers import WAYS
-from pytest_k8sha.clusters.capabilities import Capabilities
+from pytest_k8sha.clusters.capabilities import Capabilities, lacks_system
 from pytest_k8sha.clusters.cleanup.undo import UNDO_HANDLERS
 from pytest_k8sha.clusters.cleanup.undo_names import COMMAND, MESH
 from pytest_k8sha.clusters.providers.registry import Registry
@@ -25,7 +25,6 @@ from pytest_k8sha.core.catalogue.system_checks import (
     SYSTEM_ABSENT,
     api_groups,
     built_in_ids,
-    lacks_system,
     third_party_checks,
 )
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError

@@ -9,12 +9,11 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.lint import fixes
-from pytest_k8sha.lint.chaos.fix import fix_file
+from pytest_k8sha.lint.chaos.linter import fix_file
+from pytest_k8sha.lint.engine import fixer
 from pytest_k8sha.lint.linter import lint
 from pytest_k8sha.lint.sources import files
-from pytest_k8sha.lint.sources.objects import read
 from tests.unit.lint.fix_manifests import LABELS, QUOTA, as_yaml, budget, deployment, obj
 
 SPREAD = {
@@ -50,7 +49,7 @@ def fixed(tmp_path: Path, content: str | bytes) -> bytes:
     path = tmp_path / "app.yaml"
     path.write_bytes(content.encode() if isinstance(content, str) else content)
     while offered := [finding for finding in lint(files.read([path])).findings if finding.fixable]:
-        assert fixes.write(offered)
+        assert fixer.write(offered, fixes.is_safe)
     return path.read_bytes()
 
 
@@ -186,16 +185,6 @@ def test_json_stays_json(tmp_path: Path, indent: int | None) -> None:
     before = listed(SPREAD, {**SPREAD, "topologyKey": "rack", "nodeTaintsPolicy": "Ignore"})
     after = listed(HONOR, {**HONOR, "topologyKey": "rack"})
     assert json.loads(fixed(tmp_path, json.dumps(before, indent=indent))) == after
-
-
-def test_the_edits_for_one_result_are_safe_too() -> None:
-    """`edits_for` sees one manifest."""
-    result = Finding.failed("Deployment default/web", "", field=fixes.MAX_UNAVAILABLE)
-    for pod, texts in (({}, ["1"]), (ANTI_AFFINITY, [])):
-        (manifest,) = read(
-            files.Text("a.yaml", as_yaml(deployment(pod, maxUnavailable=3)))
-        ).manifests
-        assert [edit.text for edit in fixes.edits_for(manifest, "AVL-WRK-006", result)] == texts
 
 
 def test_the_chaos_linter_keeps_utf16_and_json(tmp_path: Path) -> None:

@@ -281,7 +281,7 @@ def test_input_beyond_the_limits_is_rejected(
 
 def test_sarif_stays_within_the_limit_of_github(monkeypatch: pytest.MonkeyPatch) -> None:
     """The most severe findings are kept, and a notification says so. A run that read nothing is not successful."""
-    monkeypatch.setattr("pytest_k8sha.lint.engine.output.MAX_RESULTS", 1)
+    monkeypatch.setattr("pytest_k8sha.lint.output.MAX_RESULTS", 1)
     (log,) = output.sarif(linted("misspelt: 1\n" + SINGLE))["runs"]
     assert [result["level"] for result in log["results"]] == ["error"]
     assert log["invocations"][0]["toolExecutionNotifications"][0]["level"] == "warning"

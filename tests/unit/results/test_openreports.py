@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.lint.linter import lint
+from pytest_k8sha.lint.results.openreports import of_lint
 from pytest_k8sha.lint.sources import files
 from pytest_k8sha.results.formats import openreports
 from pytest_k8sha.results.merge import merge
@@ -56,7 +57,7 @@ def test_a_full_report_keeps_the_failures_and_counts_everything(
     monkeypatch.setattr(openreports, "MAX_SIZE", 3000)
     text = "---\n".join(WEB.replace("web", f"web-{number}") for number in range(20))
     linted = lint(files.Texts([files.Text("web.yaml", text)]))
-    report = openreports.of_lint(linted)["items"][1]
+    report = of_lint(linted)["items"][1]
     assert len(json.dumps(report["results"])) < 3100
     assert {entry["result"] for entry in report["results"]} == {"fail"}
     assert report["configuration"]["limits"]["maxResults"] == len(report["results"])

@@ -6,7 +6,6 @@ from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.availability.networking import route_controllers
-from pytest_k8sha.checks.availability.workloads import conflicts
 from pytest_k8sha.clusters.dependencies.declared import declared_map
 from pytest_k8sha.core.catalogue import permissions
 from pytest_k8sha.core.catalogue.declaration import Cause, check
@@ -15,6 +14,7 @@ from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.lint.manifest_rules import route_rules
 from pytest_k8sha.models.routes import route_apis, unresolved_addresses
+from pytest_k8sha.models.routes.ingresses import ingress_backends
 from pytest_k8sha.models.workloads import partial_inventory
 from pytest_k8sha.models.workloads.controls import REDUNDANCY
 
@@ -134,5 +134,5 @@ def results(
 def ingress_findings(inventory: Inventory) -> list[Finding]:
     """Returns the findings for the backends and the controller of each Ingress."""
     controllers = route_controllers.RouteControllers(inventory.objects)
-    backends = conflicts.ingress_backends(inventory)
+    backends = ingress_backends(inventory)
     return controllers.added_to(backends, controllers.of_ingresses(inventory.ingresses))

@@ -10,6 +10,7 @@ Each function takes a ``name`` and the fields of a K8shaExperiment spec (``hold`
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal
@@ -17,8 +18,7 @@ from typing import TYPE_CHECKING, Any, Literal
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import API_VERSION
 from pytest_k8sha.experiments.faults.chaos_mesh.manifest import MeshObject
-from pytest_k8sha.experiments.faults.manifests import spec_from_manifest
-from pytest_k8sha.lint.chaos.linter import Linter
+from pytest_k8sha.experiments.faults.manifests import lint_errors, spec_from_manifest
 
 if TYPE_CHECKING:
     from pytest_k8sha.experiments.faults.spec import ExperimentSpec
@@ -63,14 +63,9 @@ def experiment(
         "spec": {**pods.as_spec(), **spec},
     }
     experiment_spec = spec_from_manifest(manifest, **terms)
-    findings = Linter(accept=experiment_spec.spec.accept).manifest(
-        MeshObject.of(experiment_spec).bounded().object
-    )
-    errors = [
-        f"{f.field}: {f.message} ({f.rule.id}; {f.remedy})"
-        for f in findings
-        if f.severity == "error"
-    ]
+    text = json.dumps(MeshObject.of(experiment_spec).bounded().object, default=str)
+    problems = lint_errors([("manifest", text)], experiment_spec.spec.accept)
+    errors = [f"{problem.field}: {problem.message}" for problem in problems]
     if errors:
         raise UsageError(f"the experiment {experiment_spec.name} is invalid: {'; '.join(errors)}")
     return experiment_spec

@@ -7,7 +7,6 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from pytest_k8sha.core.number_text import parse_number
-from pytest_k8sha.lint.chaos.chaos_mesh.rule_context import BLOCKS, ONE_SHOT
 
 API_VERSION = "chaos-mesh.org/v1alpha1"
 GROUP = "chaos-mesh.org"
@@ -23,8 +22,39 @@ PLURALS = {
 }
 """The kinds whose plural is not simply the lowercase kind."""
 
+BLOCKS = {
+    "AWSChaos": "awsChaos",
+    "AzureChaos": "azureChaos",
+    "BlockChaos": "blockChaos",
+    "DNSChaos": "dnsChaos",
+    "GCPChaos": "gcpChaos",
+    "HTTPChaos": "httpChaos",
+    "IOChaos": "ioChaos",
+    "JVMChaos": "jvmChaos",
+    "KernelChaos": "kernelChaos",
+    "NetworkChaos": "networkChaos",
+    "PhysicalMachineChaos": "physicalmachineChaos",
+    "PodChaos": "podChaos",
+    "StressChaos": "stressChaos",
+    "TimeChaos": "timeChaos",
+}
+"""Maps each kind to the field that holds it in a Schedule or a Workflow template."""
+
+FILTERS = (
+    "labelSelectors",
+    "expressionSelectors",
+    "annotationSelectors",
+    "fieldSelectors",
+    "nodes",
+    "nodeSelectors",
+)
+"""The fields of a selector that narrow down the pods of its namespaces, apart from their phase."""
+
 POD_KINDS = frozenset(BLOCKS) - {"AWSChaos", "AzureChaos", "GCPChaos", "PhysicalMachineChaos"}
 """The kinds that select pods. The others act on cloud resources or machines, which cannot be pinned or measured."""
+
+ONE_SHOT = {"pod-kill", "container-kill"}
+"""The instantaneous actions of PodChaos. They have no duration and nothing to recover."""
 
 SILENCING = {"pod-kill", "pod-failure", "container-kill", "partition"}
 """The actions that take a pod out of service. The others slow it down or corrupt its responses."""

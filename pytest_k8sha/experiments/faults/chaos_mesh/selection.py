@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, value_at
 from pytest_k8sha.core.kubernetes.selectors import selects
-from pytest_k8sha.lint.chaos.chaos_mesh.rule_context import FILTERS
+from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import FILTERS
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object

@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.lint.chaos.chaos_mesh.rule_context import BLOCKS, Subject
+from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import BLOCKS
 from pytest_k8sha.lint.engine import text_edits
 from pytest_k8sha.lint.engine.finding import Edit, Report, Rule
 from pytest_k8sha.lint.engine.text_edits import Edits, one_line, removed, renamed, replaced, wrapped
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node
+    from pytest_k8sha.lint.chaos.chaos_mesh.rule_context import Subject
 
 GROUP = Rule(
     "CHL-101",

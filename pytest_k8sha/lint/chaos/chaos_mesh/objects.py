@@ -7,6 +7,8 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.kubernetes.names import is_subdomain
+from pytest_k8sha.core.text import nearest
+from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import GROUP
 from pytest_k8sha.lint.chaos.chaos_mesh import (
     application_faults,
     legacy,
@@ -17,11 +19,10 @@ from pytest_k8sha.lint.chaos.chaos_mesh import (
     timing,
 )
 from pytest_k8sha.lint.chaos.chaos_mesh.rule_context import Subject
-from pytest_k8sha.lint.chaos.chaos_mesh.schemas import GROUP
 from pytest_k8sha.lint.engine import structure
 from pytest_k8sha.lint.engine.documents import version_and_kind
 from pytest_k8sha.lint.engine.finding import Rule
-from pytest_k8sha.lint.engine.structure import describe_value, nearest, short
+from pytest_k8sha.lint.engine.structure import describe_value, short
 from pytest_k8sha.lint.engine.text_edits import replaced
 
 if TYPE_CHECKING:

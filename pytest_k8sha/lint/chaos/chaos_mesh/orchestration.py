@@ -9,14 +9,16 @@ from urllib.parse import urlsplit
 from pytest_k8sha.clusters.kube import cron
 from pytest_k8sha.core.kubernetes import go_durations
 from pytest_k8sha.core.kubernetes.names import is_subdomain
+from pytest_k8sha.core.text import nearest
+from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import BLOCKS, ONE_SHOT
 from pytest_k8sha.lint.chaos.chaos_mesh import timing
-from pytest_k8sha.lint.chaos.chaos_mesh.rule_context import BLOCKS, ONE_SHOT, Subject
 from pytest_k8sha.lint.engine.finding import Edit, Rule
-from pytest_k8sha.lint.engine.structure import nearest, short
+from pytest_k8sha.lint.engine.structure import short
 from pytest_k8sha.lint.engine.text_edits import removed
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node
+    from pytest_k8sha.lint.chaos.chaos_mesh.rule_context import Subject
     from pytest_k8sha.lint.engine.finding import Report
 
 CRON = Rule(

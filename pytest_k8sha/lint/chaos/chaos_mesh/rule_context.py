@@ -17,37 +17,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.lint.engine.finding import Report
     from pytest_k8sha.lint.engine.shapes import Bundle
 
-BLOCKS = {
-    "AWSChaos": "awsChaos",
-    "AzureChaos": "azureChaos",
-    "BlockChaos": "blockChaos",
-    "DNSChaos": "dnsChaos",
-    "GCPChaos": "gcpChaos",
-    "HTTPChaos": "httpChaos",
-    "IOChaos": "ioChaos",
-    "JVMChaos": "jvmChaos",
-    "KernelChaos": "kernelChaos",
-    "NetworkChaos": "networkChaos",
-    "PhysicalMachineChaos": "physicalmachineChaos",
-    "PodChaos": "podChaos",
-    "StressChaos": "stressChaos",
-    "TimeChaos": "timeChaos",
-}
-"""Maps each kind to the field that holds it in a Schedule or a Workflow template."""
-
-FILTERS = (
-    "labelSelectors",
-    "expressionSelectors",
-    "annotationSelectors",
-    "fieldSelectors",
-    "nodes",
-    "nodeSelectors",
-)
-"""The fields of a selector that narrow down the pods of its namespaces, apart from their phase."""
-
-ONE_SHOT = {"pod-kill", "container-kill"}
-"""The instantaneous actions of PodChaos. They have no duration and nothing to recover."""
-
 
 @dataclass(frozen=True, slots=True)
 class Subject:

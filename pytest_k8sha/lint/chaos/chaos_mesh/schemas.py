@@ -8,10 +8,9 @@ from typing import Any
 
 from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.errors import FileProblem, FileProblems
+from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import GROUP
 from pytest_k8sha.lint.engine import source
 from pytest_k8sha.lint.engine.shapes import Bundle, Shape, from_openapi, read_bundle
-
-GROUP = "chaos-mesh.org"
 
 
 @functools.cache

@@ -6,7 +6,7 @@ import re
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.names import is_label_key, is_label_value, is_subdomain
-from pytest_k8sha.lint.chaos.chaos_mesh.rule_context import FILTERS
+from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import FILTERS
 from pytest_k8sha.lint.engine.finding import Rule
 from pytest_k8sha.models.workloads.namespaces import is_system
 

@@ -7,13 +7,14 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.kubernetes import go_durations
 from pytest_k8sha.core.number_text import parse_number
 from pytest_k8sha.experiments.faults.chaos_mesh import value_formats
-from pytest_k8sha.lint.chaos.chaos_mesh.rule_context import ONE_SHOT, Subject
+from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import ONE_SHOT
 from pytest_k8sha.lint.engine.finding import Rule
 from pytest_k8sha.lint.engine.structure import short
 from pytest_k8sha.lint.engine.text_edits import replaced
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node
+    from pytest_k8sha.lint.chaos.chaos_mesh.rule_context import Subject
     from pytest_k8sha.lint.engine.finding import Report
 
 DURATION = Rule(

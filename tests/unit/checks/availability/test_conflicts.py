@@ -10,6 +10,7 @@ from pytest_k8sha.checks.availability.workloads import conflicts
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.upgrade import finding_texts
+from pytest_k8sha.models.routes.ingresses import ingress_backends
 from tests.unit.workload_sample import inventory, service, thing, verdicts, workload
 
 
@@ -42,7 +43,7 @@ def test_an_ingress_leads_somewhere(backend: dict[str, Any], verdict: Verdict) -
     """To a Service of its namespace and one of its ports, by number or name; another kind of backend is its own
     controller's."""
     front = service(ports=[{"name": "http", "port": 80}])
-    (result,) = conflicts.ingress_backends(inventory(services=[front], ingresses=[backend]))
+    (result,) = ingress_backends(inventory(services=[front], ingresses=[backend]))
     assert result.verdict is verdict
 
 
@@ -61,7 +62,7 @@ def test_a_second_broken_backend_is_a_new_finding(
             for name, port in backends
         ]
         ingresses = [thing("Ingress", rules=[{"http": {"paths": paths}}])]
-        (result,) = conflicts.ingress_backends(
+        (result,) = ingress_backends(
             inventory(services=[service(ports=[{"port": 80}])], ingresses=ingresses)
         )
         return result
@@ -86,7 +87,7 @@ def test_each_backend_of_an_ingress_is_judged() -> None:
         services=[service(ports=[{"port": 80}])],
         ingresses=[thing("Ingress", rules=[{"http": {"paths": paths}}])],
     )
-    (result,) = conflicts.ingress_backends(served)
+    (result,) = ingress_backends(served)
     assert result.code == "missing-backend-port:web:8080"
     assert result.location.field == "spec.rules[0].http.paths[1].backend.service"
 
@@ -94,7 +95,7 @@ def test_each_backend_of_an_ingress_is_judged() -> None:
 def test_without_an_ingress_nothing_is_judged() -> None:
     """No subject is no pass."""
     with pytest.raises(NotEvaluated):
-        list(conflicts.ingress_backends(inventory()))
+        list(ingress_backends(inventory()))
 
 
 def test_two_workloads_with_one_selector_are_named() -> None:
@@ -136,7 +137,7 @@ def test_a_rollout_is_not_left_half_way(paused: bool, updated: int, verdict: Ver
 def test_an_external_name_needs_no_ports() -> None:
     """The number in the backend is a port of the external host."""
     front = service(type="ExternalName", ports=[])
-    (result,) = conflicts.ingress_backends(
+    (result,) = ingress_backends(
         inventory(services=[front], ingresses=[ingress("web", number=443)])
     )
     assert result.is_passed

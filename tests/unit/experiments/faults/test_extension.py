@@ -12,9 +12,9 @@ from pytest_k8sha.experiments.faults import files
 from pytest_k8sha.experiments.faults.engine import ManifestEngine
 from pytest_k8sha.experiments.faults.engines.registry import engine_for
 from pytest_k8sha.experiments.faults.spec import ManifestFormat
-from pytest_k8sha.lint.chaos import catalogue
+from pytest_k8sha.lint import reference
+from pytest_k8sha.lint.chaos.linter import ManifestLinter
 from pytest_k8sha.lint.engine.finding import Report, Rule
-from pytest_k8sha.lint.for_systems.chaos_linters import ManifestLinter
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -39,10 +39,12 @@ def check(report: Report, root: Node, *_: object) -> tuple[str, str, str] | None
 
 @pytest.fixture(autouse=True)
 def example_system(monkeypatch: pytest.MonkeyPatch) -> None:
+    linter = ManifestLinter("example.com", [NO_DURATION], check)
     added: dict[str, list[Any]] = {
         "ManifestEngine": [ManifestEngine("example.com", lambda _: ENGINE)],
         "ManifestEngine.manifest_format": [ManifestFormat("Example", "example.com/v1")],
-        "ManifestLinter": [ManifestLinter("example.com", [NO_DURATION], check)],
+        "ManifestLinter": [linter],
+        "ManifestLinter.errors": [linter.errors],
     }
     load, system = registry._load, registry.System("Example", "example")
     items = {name: [(system, item) for item in listed] for name, listed in added.items()}
@@ -64,4 +66,4 @@ def test_its_rules_reject_a_file_and_are_documented(tmp_path: Path) -> None:
     path.write_text(MANIFEST)
     with pytest.raises(FileProblems, match="EXA-001"):
         files.load([path])
-    assert "### EXA-001" in catalogue.markdown()
+    assert "### EXA-001" in reference.chaos_markdown()

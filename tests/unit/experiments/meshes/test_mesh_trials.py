@@ -26,10 +26,10 @@ from pytest_k8sha.checks.tenancy.network_isolation.mesh_access import (
     check_mtls,
     judge_policy,
 )
-from pytest_k8sha.clusters.capabilities import Capabilities
+from pytest_k8sha.clusters.capabilities import Capabilities, lacks_system
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.catalogue.declaration import spec_of
-from pytest_k8sha.core.catalogue.system_checks import api_groups, lacks_system
+from pytest_k8sha.core.catalogue.system_checks import api_groups
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.experiments.meshes.callers import Reply, parse

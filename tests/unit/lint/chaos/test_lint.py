@@ -14,9 +14,11 @@ import pytest
 import yaml
 
 from pytest_k8sha.core.errors import FileProblems
-from pytest_k8sha.lint.chaos import catalogue
+from pytest_k8sha.lint import reference
+from pytest_k8sha.lint.chaos import linter as chaos_linter
 from pytest_k8sha.lint.chaos.chaos_mesh import schemas
 from pytest_k8sha.lint.chaos.linter import Linter, Result, lint
+from tests.chaos_linting import lint_object
 
 ROOT = Path(__file__).parents[4]
 WRONG = sorted((Path(__file__).parents[2] / "data" / "chaos").glob("*.yaml"))
@@ -59,7 +61,7 @@ def test_there_are_enough_wrong_manifests() -> None:
         placed, anywhere = expected(path.read_text())
         proved |= anywhere | {rule for _, rule in placed}
     assert len(WRONG) >= 60
-    assert {rule.id for rule in catalogue.rules()} - proved == {"CHL-017"}
+    assert {rule.id for rule in chaos_linter.rules()} - proved == {"CHL-017"}
 
 
 @pytest.mark.parametrize("path", WRONG, ids=lambda p: p.stem)
@@ -266,7 +268,9 @@ def test_a_crd_without_structure_is_refused(tmp_path: Path, spec: dict[str, Any]
 
 def test_the_documentation_is_made_from_the_code() -> None:
     """docs/chaos-lint.md is what `k8sha chaos rules --markdown` prints."""
-    assert (ROOT / "docs" / "chaos-lint.md").read_text().rstrip() == catalogue.markdown().rstrip()
+    assert (
+        ROOT / "docs" / "chaos-lint.md"
+    ).read_text().rstrip() == reference.chaos_markdown().rstrip()
 
 
 def test_every_kind_has_a_shape() -> None:
@@ -300,7 +304,7 @@ def test_a_manifest_that_is_no_file_is_judged() -> None:
         "metadata": {"name": "x"},
         "spec": {},
     }
-    assert {f.message for f in Linter().manifest(manifest)} >= {
+    assert {f.message for f in lint_object(manifest)} >= {
         "'action' is missing",
         "'mode' is missing",
     }

@@ -11,9 +11,9 @@ import yaml
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pytest_k8sha.lint.chaos.chaos_mesh.rule_context import BLOCKS
-from pytest_k8sha.lint.chaos.fix import fix, fix_file
-from pytest_k8sha.lint.chaos.linter import Linter
+from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import BLOCKS
+from pytest_k8sha.lint.chaos.linter import Linter, fix_file
+from tests.chaos_linting import fix
 from tests.thorough import examples
 
 FIXTURES = Path(__file__).parents[4] / "fixtures" / "chaos"

@@ -11,9 +11,9 @@ import pytest
 from click.testing import CliRunner, Result
 
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.lint.chaos import catalogue
+from pytest_k8sha.lint.chaos import linter as chaos_linter
 from pytest_k8sha.lint.chaos.linter import lint
-from pytest_k8sha.lint.engine.output import sarif
+from pytest_k8sha.lint.output import sarif
 
 DATA = Path(__file__).parents[2] / "data" / "chaos"
 FIXTURES = Path(__file__).parents[4] / "fixtures" / "chaos"
@@ -297,7 +297,7 @@ def test_schemas_on_the_command_line(tmp_path: Path) -> None:
 
 def test_rules_are_listed() -> None:
     """`k8sha chaos rules` knows every rule, as a table, as JSON and as the documentation."""
-    known = catalogue.rules()
+    known = chaos_linter.rules()
     assert f"{len(known)} rules" in k8sha("rules").output
     assert [rule["id"] for rule in json.loads(k8sha("rules", "--json").output)] == [
         rule.id for rule in known
@@ -307,7 +307,7 @@ def test_rules_are_listed() -> None:
 
 def test_ids_and_texts_of_rules() -> None:
     """Every id has its form, every text is a sentence's beginning or remedy without a full stop at its end."""
-    for rule in catalogue.rules():
+    for rule in chaos_linter.rules():
         assert rule.id[:4] == "CHL-"
         assert len(rule.id) == 7
         assert rule.why.endswith(".")

@@ -20,8 +20,8 @@ from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.experiments.faults.chaos_mesh import value_formats
 from pytest_k8sha.lint.chaos.chaos_mesh import path_patterns
 from pytest_k8sha.lint.chaos.chaos_mesh.schemas import bundled
-from pytest_k8sha.lint.chaos.fix import fix
 from pytest_k8sha.lint.chaos.linter import Linter
+from tests.chaos_linting import fix
 from tests.thorough import THOROUGH, examples
 
 

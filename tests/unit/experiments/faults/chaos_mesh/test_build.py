@@ -9,7 +9,7 @@ from pytest_k8sha.experiments.faults.chaos_mesh import build
 from pytest_k8sha.experiments.faults.chaos_mesh.build import Selected
 from pytest_k8sha.experiments.faults.chaos_mesh.manifest import MeshObject
 from pytest_k8sha.experiments.faults.spec import ExperimentSpec
-from pytest_k8sha.lint.chaos.linter import Linter
+from tests.chaos_linting import lint_object
 
 WEB = Selected("shop", {"app": "web"})
 DB = Selected("shop", {"app": "db"}, "all")
@@ -30,7 +30,7 @@ MADE = {
 @pytest.mark.parametrize("made", MADE.values(), ids=MADE)
 def test_every_builder_makes_a_good_manifest(made: ExperimentSpec) -> None:
     """Sent with the end that is added to it, nothing at all is said of it by the linter."""
-    assert Linter(strict=True).manifest(MeshObject.of(made).bounded().object) == []
+    assert lint_object(MeshObject.of(made).bounded().object, strict=True) == []
 
 
 def test_terms_and_targets_are_those_that_were_given() -> None:

@@ -16,6 +16,7 @@ from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import Embe
 from pytest_k8sha.experiments.faults.chaos_mesh.manifest import MeshObject
 from pytest_k8sha.experiments.faults.manifests import spec_from_manifest
 from pytest_k8sha.lint.chaos.linter import Linter
+from tests.chaos_linting import lint_object
 
 FIXED = Path(__file__).parents[5] / "fixtures" / "chaos" / "fixed"
 PARTITION: dict[str, Any] = {
@@ -208,7 +209,7 @@ def test_a_schedule_is_sent_as_what_has_an_end() -> None:
     assert (sent.kind, sent.object["spec"]["entry"]) == ("Workflow", template["name"])
     assert (template["templateType"], template["deadline"]) == ("Schedule", "60s")
     assert template["schedule"] == SCHEDULE["spec"]
-    assert Linter(strict=True).manifest(sent.object) == []
+    assert lint_object(sent.object, strict=True) == []
     cut = changed(SCHEDULE, type="NetworkChaos", podChaos=None, networkChaos=PARTITION["spec"])
     (part,) = mesh(cut).bounded().pinned({0: pods("web-0")}).parts
     assert part.spec["selector"] == {"namespaces": ["shop"], "pods": {"shop": ["web-0"]}}
@@ -242,7 +243,7 @@ def test_a_schedule_that_comes_too_late_is_run_once() -> None:
 def test_a_workflow_in_a_schedule_is_run_once() -> None:
     """No end could be given to the Schedule: what has one, a Workflow, may not hold it."""
     nested = changed(SCHEDULE, type="Workflow", podChaos=None, workflow=WORKFLOW["spec"])
-    assert [found for found in Linter().manifest(nested) if found.severity == "error"] == []
+    assert [found for found in lint_object(nested) if found.severity == "error"] == []
     one = mesh(nested)
     assert (one.kind, one.order.spec.hold, len(one.parts)) == ("Workflow", 20.0, 2)
     assert one.bounded().object["spec"] == WORKFLOW["spec"]

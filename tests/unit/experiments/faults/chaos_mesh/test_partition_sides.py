@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.experiments.faults.chaos_mesh.selection import Selection
-from pytest_k8sha.lint.chaos.linter import Linter
+from tests.chaos_linting import lint_object
 
 PODS = [{"metadata": {"namespace": "shop", "name": f"db-{number}"}} for number in range(4)]
 
@@ -60,6 +60,6 @@ def test_a_one_way_partition_warns_about_the_other_way(
         },
     }
 
-    messages = {finding.rule.id: finding.message for finding in Linter().manifest(manifest)}
+    messages = {finding.rule.id: finding.message for finding in lint_object(manifest)}
 
     assert f"{also_broken} TCP" in messages["CHL-406"]
