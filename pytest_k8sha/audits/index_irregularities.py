@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.audits.irregularity import Irregularity, days_text
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.results.labels import listed, plural
+from pytest_k8sha.core.text import plural
+from pytest_k8sha.results.labels import listed
 
 if TYPE_CHECKING:
     from pathlib import Path

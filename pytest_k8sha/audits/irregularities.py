@@ -15,12 +15,13 @@ from pytest_k8sha.audits.irregularity import Irregularity as Irregularity
 from pytest_k8sha.audits.irregularity import days_text
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.drills.continuity.cluster_facts import nodes_of
 from pytest_k8sha.drills.continuity.history import is_backdated, is_unlisted, outcome
 from pytest_k8sha.drills.continuity.pages import objective_text
 from pytest_k8sha.drills.continuity.period import Period
 from pytest_k8sha.drills.report import DrillReport
-from pytest_k8sha.results.labels import listed, plural
+from pytest_k8sha.results.labels import listed
 
 if TYPE_CHECKING:
     from datetime import date

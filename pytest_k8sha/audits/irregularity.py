@@ -7,8 +7,9 @@ from dataclasses import dataclass
 from datetime import date, timedelta
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.drills.continuity.period import Period
-from pytest_k8sha.results.labels import listed, plural
+from pytest_k8sha.results.labels import listed
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.continuity.drill_record import DrillResult

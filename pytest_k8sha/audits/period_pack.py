@@ -13,13 +13,13 @@ from pytest_k8sha.audits.pack import Pack, sign_and_write
 from pytest_k8sha.audits.period_files import PeriodFiles
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.redact import Redactor
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.drills import drill_changes
 from pytest_k8sha.drills.continuity import cluster_facts, history
 from pytest_k8sha.drills.continuity.pages import objective_text, unbroken_dates
 from pytest_k8sha.drills.report import DrillReport
 from pytest_k8sha.results import html
 from pytest_k8sha.results.formats import pdf
-from pytest_k8sha.results.labels import plural
 
 if TYPE_CHECKING:
     from pytest_k8sha.audits.irregularities import Irregularity

@@ -12,9 +12,10 @@ from pytest_k8sha.audits import nights, period_restores, service_data
 from pytest_k8sha.audits.night_coverage import describe
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.drills.continuity import history, readiness
 from pytest_k8sha.drills.continuity.pages import Binder, schedule_headline, services_headline
-from pytest_k8sha.results.labels import listed, plural
+from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.merge import merge_files
 from pytest_k8sha.results.model import WORST_FIRST
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import textwrap
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
@@ -10,7 +9,7 @@ from pytest_k8sha.charts import autoscalers, pods, stale_crds
 from pytest_k8sha.charts.steps import ReleaseStep, StepName
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.kubernetes.objects import annotations_of, value_at
-from pytest_k8sha.core.text import listed
+from pytest_k8sha.core.text import listed, one_line, shorten
 from pytest_k8sha.systems.helm.releases.objects import CLAIM, hook_events
 from pytest_k8sha.whatif.change import fields
 from pytest_k8sha.whatif.change.manifests import Key
@@ -145,7 +144,7 @@ def _causes(history: History, step: ReleaseStep) -> Iterator[Finding]:
     if not kept:
         # Warnings come first, and the error last.
         _, _, error = operation.output.rpartition("\nError: ")
-        message = textwrap.shorten(error.removeprefix("Error: "), 600, placeholder="…")
+        message = shorten(one_line(error.removeprefix("Error: ")), 600)
         code = f"helm-fails:{step.name.name.lower().replace('_', '-')}"
         yield history.failed(None, f"the {step.name} fails: {message}", code)
 

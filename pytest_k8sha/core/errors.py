@@ -33,6 +33,8 @@ from difflib import get_close_matches
 from pathlib import Path
 from typing import Any
 
+from pytest_k8sha.core.text import noun_for
+
 
 class K8shaError(Exception):
     """The root of all errors of this project.
@@ -132,7 +134,7 @@ class FileProblems(UsageError):
     def __init__(self, problems: Iterable[FileProblem]) -> None:
         self.problems = list(problems)
         count = len(self.problems)
-        noun = "error" if count == 1 else "errors"
+        noun = noun_for(count, "error")
         lines = "\n".join(f"  {problem}" for problem in self.problems)
         super().__init__(f"{count} {noun} in the input; nothing was changed\n{lines}")
 

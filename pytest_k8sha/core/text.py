@@ -1,10 +1,12 @@
-"""Shortens lists, and keeps text from users' files and clusters inert in terminals, CI logs and spreadsheets."""
+"""Words counts, shortens texts and lists, and keeps foreign text inert in terminals, CI logs and spreadsheets."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
 from difflib import get_close_matches
+
+from pytest_k8sha.core import commands
 
 LISTED = 3
 """The number of names that a message lists by default."""
@@ -26,12 +28,49 @@ def one_line(text: object) -> str:
     return printable(" ".join(_CONTROL.sub(" ", str(text)).split()))
 
 
+def width_of(text: str) -> int:
+    """Returns the columns that a text takes in a terminal. Wide characters, such as Chinese ones, take two."""
+    from rich.cells import cell_len  # an unused plugin imports no library
+
+    return cell_len(text)
+
+
+def shorten(text: str, width: int, *, keep_end: bool = False) -> str:
+    """Returns the text in at most ``width`` columns, with an ellipsis for what is left out.
+
+    ``keep_end`` leaves out the middle, for values that differ at their end, such as generated names and digests. A
+    command in backticks is never cut at its end, as `commands.truncate` explains.
+    """
+    from rich.cells import cell_len, split_text
+
+    full_width = cell_len(text)
+    if full_width <= width:
+        return text
+
+    end_width = (width - 1) // 2 if keep_end else 0
+    # A wide character at a cut becomes a space.
+    start, _ = split_text(text, width - 1 - end_width)
+    start = commands.truncate(text, len(start.rstrip())).rstrip()
+    end = split_text(text, full_width - end_width)[1].lstrip() if end_width else ""
+    return f"{start}…{end}"
+
+
 def listed(names: Sequence[object], limit: int = LISTED) -> str:
     """Joins the first ``limit`` names and counts the others: ``a, b, c and 2 more``."""
     shown = ", ".join(str(name) for name in names[:limit])
     if len(names) > limit:
         return f"{shown} and {len(names) - limit} more"
     return shown
+
+
+def plural(count: int, singular: str, many: str = "") -> str:
+    """Returns a count with its noun: ``1 check``, ``2 checks``. ``many`` is the plural if adding an s is wrong."""
+    return f"{count:,} {noun_for(count, singular, many)}"
+
+
+def noun_for(count: float, singular: str, many: str = "") -> str:
+    """Like `plural`, without the count."""
+    return singular if count == 1 else many or f"{singular}s"
 
 
 def plural_of(kind: str) -> str:

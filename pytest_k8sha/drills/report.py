@@ -15,9 +15,10 @@ from pytest_k8sha.core import durations
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.hash_chain import raw_lines
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.drills import controls, drill_changes
 from pytest_k8sha.drills.continuity import cluster_facts, drill_record
-from pytest_k8sha.results import copies, html, labels
+from pytest_k8sha.results import copies, html
 from pytest_k8sha.results.merge import merge, recorded_result
 from pytest_k8sha.results.model import WORST_FIRST, severity_rank
 
@@ -223,7 +224,7 @@ class DrillReport:
 
         findings = ""
         if self.findings and self.drill.verdict is Verdict.PASSED:
-            findings = f", with {labels.plural(len(self.findings), 'finding')}"
+            findings = f", with {plural(len(self.findings), 'finding')}"
         if not objectives:
             return f"{verdict}{findings}"
 
@@ -231,9 +232,7 @@ class DrillReport:
         # A drill can meet all of its objectives and still not pass: "Failed, with 2 of 2 objectives met".
         despite_objectives = met == len(objectives) and self.drill.verdict is not Verdict.PASSED
         link = ", with" if despite_objectives else ":"
-        return (
-            f"{verdict}{link} {met} of {labels.plural(len(objectives), 'objective')} met{findings}"
-        )
+        return f"{verdict}{link} {met} of {plural(len(objectives), 'objective')} met{findings}"
 
     @cached_property
     def warnings(self) -> list[str]:

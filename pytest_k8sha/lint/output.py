@@ -8,7 +8,7 @@ from urllib.parse import quote
 
 from pytest_k8sha import __version__
 from pytest_k8sha.core.sarif import MAX_RESULTS, sarif_log, sarif_notification, sarif_rule
-from pytest_k8sha.core.text import printable
+from pytest_k8sha.core.text import plural, printable
 
 if TYPE_CHECKING:
     from pytest_k8sha.lint.engine.finding import LintFinding, Rule
@@ -42,20 +42,15 @@ def text(result: LintResult, fixed: Sequence[LintFinding] = ()) -> Iterator[str]
         yield line(str(finding))
         yield line(remedy_line(finding))
 
-    totals = [counted(result.count(severity), severity) for severity in _SEVERITIES]
+    totals = [plural(result.count(severity), severity) for severity in _SEVERITIES]
     if result.allowed:
         totals.append(f"{len(result.allowed)} allowed by comments")
     if result.accepted:
         totals.append(f"{len(result.accepted)} accepted by exceptions")
 
-    objects = counted(result.objects, result.subject)
-    yield f"{', '.join(totals)} in {objects} in {counted(result.files, 'file')}"
+    objects = plural(result.objects, result.subject)
+    yield f"{', '.join(totals)} in {objects} in {plural(result.files, 'file')}"
     yield from map(line, result.remarks())
-
-
-def counted(count: int, noun: str) -> str:
-    """Returns a number with a regular noun, such as ``1 file`` or ``2 files``."""
-    return f"{count} {noun}" if count == 1 else f"{count} {noun}s"
 
 
 def as_dict(result: LintResult, fixed: Sequence[LintFinding] = ()) -> dict[str, Any]:

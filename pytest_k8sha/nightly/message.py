@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.notifications.delivery import Notification, with_index
+from pytest_k8sha.core.text import plural, shorten
 from pytest_k8sha.nightly import forecasts, safe_fields
 from pytest_k8sha.results import copies, threshold
 from pytest_k8sha.results.answers import text as answers_text
@@ -20,7 +21,7 @@ from pytest_k8sha.results.findings import (
     inconclusive_subjects,
     of_result,
 )
-from pytest_k8sha.results.labels import listed, plural
+from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.model import SEVERITIES
 from pytest_k8sha.results.not_checked.missing_rights import missing_right, open_question
 from pytest_k8sha.results.overview.affected import affected_names
@@ -521,8 +522,5 @@ def _first(texts: list[str], limit: int | None, noun: str) -> list[str]:
 
 
 def _short(text: str) -> str:
-    """Returns the text on one line, cut to 400 characters."""
-    line = " ".join(text.split())
-    if len(line) <= 400:
-        return line
-    return f"{commands.truncate(line, 398).rstrip()} …"
+    """Returns the text on one line, cut to 400 columns."""
+    return shorten(" ".join(text.split()), 400)

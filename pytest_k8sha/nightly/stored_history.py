@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock, temporary
 from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.drills.continuity.index.writer import SupportsListing
 from pytest_k8sha.nightly.baseline import NIGHT, Baseline
 from pytest_k8sha.nightly.history import page
 from pytest_k8sha.nightly.history.build import build
 from pytest_k8sha.nightly.history.nights import Sources
 from pytest_k8sha.nightly.night import record_key
-from pytest_k8sha.results.labels import plural
 from pytest_k8sha.results.store import FolderStore, Store
 
 if TYPE_CHECKING:

@@ -23,6 +23,7 @@ from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.results import copies, labels, searches
 from pytest_k8sha.results.answers import text as answers_text
 from pytest_k8sha.results.answers.questions import is_nothing_broken, report_answers
@@ -350,7 +351,7 @@ def _environment() -> Environment:
         meaning=labels.MEANING,
         measured=measured,
         parts_of=parts_of,
-        plural=labels.plural,
+        plural=plural,
         rank=severity_rank,
         recovery_columns=recovery_text.COLUMNS,
         severities=SEVERITIES,
@@ -549,7 +550,7 @@ def _cell(results: list[Result]) -> Cell:
     elif all(result.accepted for result in matching):
         note = "accepted"
     else:
-        note = labels.plural(sum(result.failed_subjects for result in matching), "finding")
+        note = plural(sum(result.failed_subjects for result in matching), "finding")
 
     if verdict is not Verdict.NOT_EVALUATED and any(result.on_copy for result in matching):
         note = f"{note} on a copy".strip()

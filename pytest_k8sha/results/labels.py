@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.results.model import WORST_FIRST, ClusterView, ReportModel, Result, Totals
 
 SYMBOLS = {
@@ -35,11 +36,6 @@ def badge(verdict: Verdict | str) -> str:
     """A verdict as symbol and word, such as ``✕ failed``. Plain text: the template escapes it."""
     verdict = Verdict(verdict)
     return f"{SYMBOLS[verdict]} {verdict}"
-
-
-def plural(count: int, singular: str, many: str = "") -> str:
-    """Returns a count with its noun: ``1 check``, ``2 checks``. ``many`` is the plural if adding an s is wrong."""
-    return f"{count:,} {singular if count == 1 else many or singular + 's'}"
 
 
 def listed(names: Sequence[str], limit: int = 4) -> str:

@@ -24,6 +24,7 @@ from pytest_k8sha.core.fix import Fix  # noqa: TC001 - `fields.read` evaluates t
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef, Purpose, Severity, Verdict
 from pytest_k8sha.core.reason_code import ReasonCode  # noqa: TC001
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.results.fields import (
     Counts,
     Else,
@@ -445,7 +446,7 @@ class ReportModel:
         if not self.selection:
             return ""
 
-        count = f"{self.left_out:,} {'finding' if self.left_out == 1 else 'findings'}"
+        count = plural(self.left_out, "finding")
         is_partial_run = any(run.namespaces for run in self.runs)
         rest = ", and the run did not check all workloads" if is_partial_run else ""
         return f"Filtered to {self.selection} and cluster-wide findings: {count} of others left out{rest}."

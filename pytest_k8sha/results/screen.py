@@ -8,13 +8,14 @@ row, and its fix only after them.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from itertools import zip_longest
-from unicodedata import east_asian_width
+
+from rich.cells import chop_cells, set_cell_size
 
 from pytest_k8sha.core import commands
-from pytest_k8sha.core.text import one_line, printable
+from pytest_k8sha.core.text import one_line, printable, shorten, width_of
 
 COLUMNS = 100
 
@@ -54,7 +55,7 @@ def fit(parts: Sequence[ScreenSection], limit: int) -> list[str]:
 def rows(lines: Iterable[str]) -> int:
     """Returns the number of rows that the lines take on a terminal with `COLUMNS` columns."""
     # -(-a // b) divides and rounds up.
-    return sum(max(1, -(-_width(line) // _usable(line))) for line in lines)
+    return sum(max(1, -(-width_of(line) // _usable(line))) for line in lines)
 
 
 def cut(text: str, limit: int, suffix: str = "") -> str:
@@ -62,10 +63,8 @@ def cut(text: str, limit: int, suffix: str = "") -> str:
     suffix is too long for that, the line is longer."""
     text = one_line(text)
     suffix = printable(suffix)
-    room = max(limit * _usable(text + suffix) - _width(suffix), 40)
-    if _width(text) > room:
-        text = _shorten(text, room)
-    return text + suffix
+    room = max(limit * _usable(text + suffix) - width_of(suffix), 40)
+    return shorten(text, room) + suffix
 
 
 def wrap(
@@ -78,18 +77,18 @@ def wrap(
     text = one_line(text)
     room = COLUMNS - len(first)
     lines = _lines(text, room) or [""]
-    if suffix and _width(lines[-1] + suffix) > room:
+    if suffix and width_of(lines[-1] + suffix) > room:
         lines.append("")
 
     if limit is not None and len(lines) > limit:
         suffix = if_cut or suffix
-        last = lines[limit - 1]
+        last = f"{lines[limit - 1]}…"
         lines = lines[: limit - 1]
-        kept = room - _width(suffix)
+        kept = room - width_of(suffix)
         if kept <= 20:  # the suffix gets a line of its own
-            lines += [_shorten(last, room), ""]
+            lines += [shorten(last, room), ""]
         else:
-            lines.append(_shorten(last, kept))
+            lines.append(shorten(last, kept))
 
     lines[-1] = (lines[-1] + suffix).strip()
     indent = " " * len(first)
@@ -147,7 +146,7 @@ def _column_widths(cells: list[list[list[str]]], limit: int) -> list[int]:
     for column in range(count):
         # A further space on each side that has a neighbour.
         padding = (column > 0) + (column < count - 1)
-        longest = max(_width(line) for row in cells for line in row[column])
+        longest = max(width_of(line) for row in cells for line in row[column])
         paddings.append(padding)
         widths.append(min(longest + padding, available))
 
@@ -175,28 +174,24 @@ def _row_lines(row: list[list[str]], widths: list[int]) -> list[str]:
 
     lines = []
     for parts in zip_longest(*wrapped, fillvalue=""):
-        padded = [_pad(text, width) for text, width in zip(parts, widths, strict=True)]
+        padded = [set_cell_size(text, width) for text, width in zip(parts, widths, strict=True)]
         lines.append(f" {'   '.join(padded)} ")
     return lines
 
 
-def _pad(text: str, width: int) -> str:
-    return text + " " * (width - _width(text))
-
-
 def _fold(text: str, width: int) -> list[str]:
     """Wraps a line between words. A longer word starts on its own line, and is split."""
-    if _width(text) <= width:
+    if width_of(text) <= width:
         return [text]
 
     lines = [""]
     for spaces, word in re.findall(r"( *)([^ ]+)", text):
-        if _width(lines[-1] + spaces + word) <= width:
+        if width_of(lines[-1] + spaces + word) <= width:
             lines[-1] += spaces + word
         elif _SPACE_IN_COMMAND in word:
             lines.append(word)
         else:
-            lines += _split(word, width)
+            lines += chop_cells(word, width)
     return [line for line in lines if line]
 
 
@@ -206,34 +201,6 @@ def _lines(text: str, width: int) -> list[str]:
     return [line.replace(_SPACE_IN_COMMAND, " ") for line in _fold(joined, width)]
 
 
-def _shorten(text: str, width: int) -> str:
-    """Returns the start of a text with an ellipsis, in at most ``width`` columns."""
-    length = _fitting_length(text, width - 1)
-    return f"{commands.truncate(text, length).rstrip()}…"
-
-
-def _split(word: str, width: int) -> Iterator[str]:
-    while word:
-        length = max(1, _fitting_length(word, width))
-        yield word[:length]
-        word = word[length:]
-
-
-def _fitting_length(text: str, width: int) -> int:
-    """Returns how many of the first characters fit into ``width`` columns."""
-    length = width
-    while _width(text[:length]) > width:
-        length -= 1
-    return length
-
-
-def _width(text: str) -> int:
-    """Returns the columns that a text takes in a terminal. Wide characters, such as Chinese ones, take two."""
-    if text.isascii():
-        return len(text)
-    return sum(1 + (east_asian_width(char) in "WF") for char in text)
-
-
 def _usable(line: str) -> int:
     """Returns the columns that a row is sure to hold: a wide character does not start in the last one."""
-    return COLUMNS if _width(line) == len(line) else COLUMNS - 1
+    return COLUMNS if width_of(line) == len(line) else COLUMNS - 1

@@ -9,15 +9,9 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.hash_chain import damage_warning
+from pytest_k8sha.core.text import noun_for, plural
 from pytest_k8sha.results import copies
-from pytest_k8sha.results.labels import (
-    first_seen,
-    headline,
-    judged_on,
-    listed,
-    plural,
-    unjudged_critical,
-)
+from pytest_k8sha.results.labels import first_seen, headline, judged_on, listed, unjudged_critical
 from pytest_k8sha.results.model import ClusterView, ReportModel, Result, severity_rank
 from pytest_k8sha.results.not_checked import missing_rights, skipped
 
@@ -143,7 +137,7 @@ def by_reason(results: Iterable[Result]) -> list[tuple[str, list[Result]]]:
     for (names_cluster, reason), members in groups.items():
         if names_cluster:
             names = sorted({result.cluster for result in members})
-            noun = "clusters" if len(names) > 1 else "cluster"
+            noun = noun_for(len(names), "cluster")
             reason = f"{noun} {listed(names)}: {reason}"
         labelled.append((reason, members))
 

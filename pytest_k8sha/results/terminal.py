@@ -14,12 +14,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands
-from pytest_k8sha.core.text import one_line
+from pytest_k8sha.core.text import one_line, plural
 from pytest_k8sha.results import copies, summary
 from pytest_k8sha.results.answers import text as answers_text
 from pytest_k8sha.results.answers.questions import is_nothing_broken, report_answers
 from pytest_k8sha.results.fixes.fix_plan import can_be_printed
-from pytest_k8sha.results.labels import headline, judged, judged_on, plural
+from pytest_k8sha.results.labels import headline, judged, judged_on
 from pytest_k8sha.results.not_checked import gaps
 from pytest_k8sha.results.overview import releases
 from pytest_k8sha.results.overview.changes import accepted, changes

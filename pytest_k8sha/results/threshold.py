@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Severity, Verdict
 from pytest_k8sha.core.reason_code import ReasonCode
-from pytest_k8sha.results.labels import plural
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.results.model import ReportModel, Result, severity_rank
 from pytest_k8sha.results.not_checked.open_results import has_failed_control
 from pytest_k8sha.results.not_checked.open_results import is_open as is_open

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.availability.workloads.pod_placement import shared_nodes
 from pytest_k8sha.core.finding import Finding, RootCause
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.models.scheduler.topology import Topology
 from pytest_k8sha.whatif import verdicts
 from pytest_k8sha.whatif.outcomes import CAPACITY, ScenarioOutcome, Shortage
@@ -67,6 +68,6 @@ def _nodes_to_add(shortage: Shortage) -> str:
 
     parts = []
     for name, count in Counter(shortage.like).items():
-        nodes = "1 node" if count == 1 else f"{count} nodes"
+        nodes = plural(count, "node")
         parts.append(f"{nodes} like {name}")
     return f"add {' and '.join(parts)}"

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections import Counter
 
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.whatif.outcomes import (
     CAPACITY,
     FENCING,
@@ -177,8 +178,7 @@ def service_consequence(effect: ServiceEffect) -> str:
 
 
 def _describe_replicas(effect: WorkloadEffect) -> str:
-    replicas = "replicas" if effect.before > 1 else "replica"
-    total = f"of {effect.before} {replicas}"
+    total = f"of {plural(effect.before, 'replica')}"
     if effect.cause and effect.after == effect.before:
         return f"may lose replicas: {effect.cause.text}"
     if effect.cause:
@@ -192,8 +192,8 @@ def _describe_replicas(effect: WorkloadEffect) -> str:
 
 
 def describe_shortage(shortage: Shortage) -> str:
-    pods = "1 pod stays" if shortage.pods == 1 else f"{shortage.pods} pods stay"
-    nodes = f"{shortage.nodes} more node{'s' if shortage.nodes > 1 else ''} would be enough"
+    pods = plural(shortage.pods, "pod stays", "pods stay")
+    nodes = f"{plural(shortage.nodes, 'more node')} would be enough"
     types = ", ".join(f"{count} like {name}" for name, count in Counter(shortage.like).items())
     if types:
         nodes += f" ({types})"

@@ -106,8 +106,8 @@ def check(
     """
     from dataclasses import asdict
 
+    from pytest_k8sha.core.text import plural
     from pytest_k8sha.drills.continuity import files, metrics, review
-    from pytest_k8sha.results.labels import plural
 
     opened, history, day = _load(paths, records, today)
     fixed: list[FileProblem] = []

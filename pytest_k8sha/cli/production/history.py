@@ -246,8 +246,8 @@ def _show_teams(result: History) -> None:
 
 def _changes(result: History) -> Iterator[_Section]:
     """Yields what changed in the last night, and the exceptions that expire."""
+    from pytest_k8sha.core.text import plural
     from pytest_k8sha.nightly.history import text
-    from pytest_k8sha.results.labels import plural
 
     if result.nights:
         new = [f"new: {case.title} ({text.place(case)})" for case in result.new]

@@ -12,9 +12,9 @@ import click
 
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.core.text import one_line
+from pytest_k8sha.core.text import one_line, plural
 from pytest_k8sha.results import chart_versions
-from pytest_k8sha.results.labels import listed, plural
+from pytest_k8sha.results.labels import listed
 from pytest_k8sha.runs import inputs
 
 if TYPE_CHECKING:

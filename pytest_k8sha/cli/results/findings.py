@@ -15,9 +15,8 @@ from pytest_k8sha.cli.results import recorded_run
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.core.text import one_line
+from pytest_k8sha.core.text import one_line, plural
 from pytest_k8sha.results.fixes.fix_text import replay_line, unresolved
-from pytest_k8sha.results.labels import plural
 from pytest_k8sha.results.model import ReportModel, Result, severity_rank
 from pytest_k8sha.results.not_checked import gaps
 from pytest_k8sha.results.problems import Problem, problem_lookup, problems

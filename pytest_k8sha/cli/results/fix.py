@@ -94,8 +94,8 @@ def fix(
     its command is commented out. Problems that need a decision are listed with their remedies.
     """
     from pytest_k8sha.core import commands
+    from pytest_k8sha.core.text import plural
     from pytest_k8sha.results.fixes import fix_plan, fix_sources
-    from pytest_k8sha.results.labels import plural
 
     model, arguments = recorded_run.read(records, exceptions, team, namespace)
     clusters = options.split(cluster)
@@ -206,7 +206,7 @@ def _write(plan: Plan, folders: Sequence[SourceFolder], out: Path) -> list[Path]
 
 def _summary(plan: Plan, accepted: int) -> str:
     """Returns the closing line, which counts the fixes and the problems without one."""
-    from pytest_k8sha.results.labels import plural
+    from pytest_k8sha.core.text import plural
 
     counts = [plural(len(plan.steps), "fix", "fixes"), f"{len(plan.decisions):,} without a patch"]
     if accepted:

@@ -6,6 +6,8 @@ from bisect import bisect_left
 from itertools import pairwise
 from typing import NamedTuple
 
+from pytest_k8sha.core.text import plural
+
 GENESIS = "0" * 64
 """The ``prev`` of the first line."""
 
@@ -94,7 +96,7 @@ def _gaps(in_order: list[Link], reported: list[int]) -> list[tuple[int, str]]:
         between = bisect_left(reported, link.number) - bisect_left(reported, before.number)
         removed = missing - max(0, between)
         if removed > 0:
-            count = "1 line before it was" if removed == 1 else f"{removed:,} lines before it were"
+            count = plural(removed, "line before it was", "lines before it were")
             messages.append((link.number, f"{count} removed"))
         elif missing <= 0 and not _follows(before, link):
             cause = "one of the two was rewritten with a new hash, or comes from another record"

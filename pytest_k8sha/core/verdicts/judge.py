@@ -12,7 +12,7 @@ from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
 from pytest_k8sha.core.finding import Details, Finding, ref_of
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef, Verdict
-from pytest_k8sha.core.text import listed
+from pytest_k8sha.core.text import listed, noun_for
 from pytest_k8sha.core.verdicts.gaps import ReadGaps
 from pytest_k8sha.core.verdicts.listed_subjects import ListedSubjects
 
@@ -276,7 +276,7 @@ def passed_reason(findings: Sequence[Finding], count: Mapping[str, int]) -> str:
     verdict."""
     passed = count.get(Verdict.PASSED, 0)
     skipped = count.get(Verdict.NOT_EVALUATED, 0)
-    reason = f"passed for {passed} subject{'' if passed == 1 else 's'}"
+    reason = f"passed for {passed} {noun_for(passed, 'subject')}"
     if not skipped:
         return reason
 

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety import hash_chain
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.drills.continuity import drill_copy, drill_record
 from pytest_k8sha.drills.continuity.cluster_facts import is_test_cluster as is_test_cluster
 from pytest_k8sha.drills.continuity.index import drills, reader
@@ -220,7 +221,7 @@ def remarks(drill: drill_record.DrillResult) -> list[str]:
         texts.append(_STATUS_REMARKS.get(drill.end.status, drill.end.status))
     if drill.verdict is Verdict.PASSED and drill.end.findings:
         count = len(drill.end.findings)
-        texts.append("1 finding" if count == 1 else f"{count} findings")
+        texts.append(plural(count, "finding"))
     if drill.recorded_afterwards:
         texts.append(f"recorded afterwards, on {drill.recorded_afterwards.date()}")
     return texts

@@ -20,7 +20,7 @@ from pytest_k8sha.core import durations
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.json_values import plain
 from pytest_k8sha.core.safety.redact import Redactor
-from pytest_k8sha.core.text import one_line
+from pytest_k8sha.core.text import one_line, plural
 from pytest_k8sha.drills.continuity import calendar, proof, readiness, review, weaknesses
 from pytest_k8sha.drills.continuity.history import (
     History,
@@ -115,20 +115,18 @@ class Binder:
             sentences.append(schedule_headline(self.scheduled))
         elif self.occurrences:
             overdue = sum(entry.status == "overdue" for entry in self.occurrences)
-            sentences.append(f"{labels.plural(overdue, 'drill')} overdue.")
+            sentences.append(f"{plural(overdue, 'drill')} overdue.")
 
         unfinished = self.open_improvements()
         late = sum(entry.overdue(self.today) for entry in unfinished)
         of_them = f", {late} of them overdue" if late else ""
-        sentences.append(f"{labels.plural(len(unfinished), 'open improvement')}{of_them}.")
+        sentences.append(f"{plural(len(unfinished), 'open improvement')}{of_them}.")
 
         unproved = [entry for entry in self.improvements if self.doubt(entry)]
         if unproved:
-            sentences.append(f"{labels.plural(len(unproved), 'completed improvement')} not proved.")
+            sentences.append(f"{plural(len(unproved), 'completed improvement')} not proved.")
         if self.history.damaged:
-            sentences.append(
-                f"{labels.plural(len(self.history.damaged), 'record')} damaged or missing."
-            )
+            sentences.append(f"{plural(len(self.history.damaged), 'record')} damaged or missing.")
         return " ".join(sentences)
 
     def status(self, occurrence: calendar.Occurrence) -> str:
@@ -138,7 +136,7 @@ class Binder:
 
         drill = calendar.ScheduledDrill(occurrence)
         if drill.days_late:
-            return f"{labels.plural(drill.days_late, 'day')} late"
+            return f"{plural(drill.days_late, 'day')} late"
         return drill.status
 
     def weakness(self, improvement: Improvement) -> weaknesses.Weakness:
@@ -268,7 +266,7 @@ def services_headline(services: list[readiness.Readiness]) -> str:
     runs = [run for entry in services for run in entry.current]
     has_run_in_use = any(run.intact and on_cluster_in_use(run) for run in runs)
 
-    text = f"{len(passed)} of {labels.plural(len(services), 'service')} met RTO and RPO in drills"
+    text = f"{len(passed)} of {plural(len(services), 'service')} met RTO and RPO in drills"
     rehearsed = sum(not entry.is_measured_in_use for entry in passed)
     if rehearsed and has_run_in_use:
         text += f" ({rehearsed} of them not on a cluster in use)"
@@ -303,7 +301,7 @@ def schedule_headline(scheduled: list[calendar.ScheduledDrill]) -> str:
         parts.append(f"{counts['damaged record']} with a damaged record")
     if counts["not yet due"]:
         parts.append(f"{counts['not yet due']} not yet due")
-    return f"{labels.plural(len(scheduled), 'drill')} planned: {', '.join(parts)}."
+    return f"{plural(len(scheduled), 'drill')} planned: {', '.join(parts)}."
 
 
 def objective_text(seconds: float) -> str:

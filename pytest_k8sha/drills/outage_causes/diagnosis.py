@@ -13,7 +13,7 @@ from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.timestamps import format_timestamp
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.safety.secret_masks import Masks
-from pytest_k8sha.core.text import one_line
+from pytest_k8sha.core.text import one_line, shorten
 from pytest_k8sha.drills.continuity.drill_record import Cause, Diagnosis
 from pytest_k8sha.drills.database_ledger import DatabaseStore
 from pytest_k8sha.drills.outage_causes import workload_causes
@@ -54,7 +54,7 @@ def diagnose(context: Context) -> Diagnosis:
         # Redact before truncating: a cut secret would not be recognized.
         text = context.recorder.redactor.text(text)
         text = one_line(search.masks.text(text))
-        return text if len(text) <= TEXT else f"{text[: TEXT - 1]}…"
+        return shorten(text, TEXT)
 
     cleaned_causes = []
     for cause in causes[:CAUSES]:

@@ -28,7 +28,7 @@ from pytest_k8sha.core.kubernetes.pod_status import (
 )
 from pytest_k8sha.core.kubernetes.taints import seconds_until_eviction
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.core.text import listed
+from pytest_k8sha.core.text import listed, plural
 from pytest_k8sha.drills.continuity.drill_record import Cause
 from pytest_k8sha.drills.outage_causes import spread_causes
 
@@ -109,7 +109,7 @@ def _of_pods(pods: list[Object], namespace: Namespace, nodes: Nodes) -> Iterator
     for key in sorted(groups):
         _, owner, _ = key
         causes = groups[key]
-        count = "1 pod" if len(causes) == 1 else f"{len(causes)} pods"
+        count = plural(len(causes), "pod")
         first = causes[0]
         yield first.model_copy(update={"subject": owner, "message": f"{count} {first.message}"})
 

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import K8shaError, NotEvaluated
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.core.verdicts.judge import Judge, about, add_table_rows
 from pytest_k8sha.experiments.databases import faults
 from pytest_k8sha.experiments.databases.client_verdict import judge_endpoints, judge_reads
@@ -212,7 +213,7 @@ def _judge_loss(judge: Judge, case: Case, inject: Interval) -> str:
 
 
 def _describe_loss(case: Case, count: int, rpo: float) -> str:
-    writes = "1 acknowledged write" if count == 1 else f"{count} acknowledged writes"
+    writes = plural(count, "acknowledged write")
     objective = f"the RPO is {rpo:g} s" if rpo else "the RPO is 0"
     if not case.replication:
         return f"it lost {writes}; {objective}"

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.kubernetes import quantity, yaml_scalars
 from pytest_k8sha.core.safety.free_text import SENSITIVE, redact_text
 from pytest_k8sha.core.safety.redact import MASK
-from pytest_k8sha.core.text import nearest
+from pytest_k8sha.core.text import nearest, shorten
 from pytest_k8sha.lint.engine.finding import Edit, Report, Rule
 from pytest_k8sha.lint.engine.text_edits import replaced, wrapped
 
@@ -136,8 +136,8 @@ def describe_type(node: Node) -> str:
 
 
 def short(text: str) -> str:
-    """Returns a text for a message, cut to 80 characters."""
-    return text if len(text) <= 80 else f"{text[:77]}..."
+    """Returns a text for a message, cut to 80 columns."""
+    return shorten(text, 80)
 
 
 def check(report: Report, node: Node, shape: Shape) -> None:

@@ -10,6 +10,7 @@ from pytest_k8sha.core.kubernetes import taints
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.rollouts import update_limits
 from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.core.text import noun_for
 from pytest_k8sha.lint.containers.pods import PROBES, Container, Pod, Scope
 from pytest_k8sha.lint.engine.finding import FieldPath, Rule, Severity, severity_of
 
@@ -204,7 +205,7 @@ def deployment_mistakes(pod: Pod, need: str) -> Iterator[Finding]:
         )
 
     if _update_needs_spare_node(pod):
-        nodes = "nodes" if pod.replicas > 1 else "node"
+        nodes = noun_for(pod.replicas, "node")
         message = (
             "an update stops no replica before a new one is ready, and each needs its own node, so it never ends "
             f"on a cluster with {pod.replicas} eligible {nodes}"

@@ -8,10 +8,10 @@ from itertools import groupby
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.lint.output import remedy_line
 from pytest_k8sha.lint.results.problems import ranked
 from pytest_k8sha.lint.sources.skipped import FIELDS_ONLY, NO_OBJECTS, NOT_A_MANIFEST, Skipped
-from pytest_k8sha.results.labels import plural
 from pytest_k8sha.results.problems import Consequence, TodoItem
 from pytest_k8sha.results.problems.cause_table import cause_table
 

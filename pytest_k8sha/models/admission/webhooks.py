@@ -16,6 +16,7 @@ from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.kubernetes.selectors import covers, selects
 from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.models.admission import admission_requests, match_conditions
 from pytest_k8sha.models.workloads.namespaces import is_managed
 
@@ -200,8 +201,8 @@ def judged(hooks: Iterable[Hook]) -> Iterator[Finding]:
 
 def _judge_replicas(hook: Hook) -> Finding:
     nodes = {pod["spec"].get("nodeName", "") for pod in hook.ready}
-    pods = "1 ready pod" if len(hook.ready) == 1 else f"{len(hook.ready)} ready pods"
-    places = "1 node" if len(nodes) == 1 else f"{len(nodes)} nodes"
+    pods = plural(len(hook.ready), "ready pod")
+    places = plural(len(nodes), "node")
     text = f"failurePolicy Fail, and it is served by {pods} on {places}"
     rule = "a webhook that fails closed has two ready pods or more, on two nodes"
     remedy = "run two replicas on two nodes, or set failurePolicy: Ignore where that is safe"

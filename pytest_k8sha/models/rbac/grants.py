@@ -18,6 +18,7 @@ from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.safety.guard import escape
+from pytest_k8sha.core.text import shorten
 from pytest_k8sha.models.rbac.access import Pair, Rule
 from pytest_k8sha.models.rbac.default_permissions import WithDistributions
 from pytest_k8sha.models.rbac.rbac_rules import FOR_USERS as FOR_USERS
@@ -242,7 +243,7 @@ def tell(reader: Reader, findings: Iterable[Finding], personas: Iterable[Persona
 
 
 def _report_binding(reader: Reader, ref: ObjectRef, subject: ObjectRef, finding: Finding) -> None:
-    title = finding.subject if len(finding.subject) <= 160 else finding.subject[:159] + "…"
+    title = shorten(finding.subject, 160)
     name, grantee = (
         f"{each.kind} {each.name}/{each.namespace}".removesuffix("/") for each in (ref, subject)
     )

@@ -11,7 +11,7 @@ from datetime import date, datetime, timedelta
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.results.labels import plural
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.results.model import SEVERITIES, severity_rank
 
 if TYPE_CHECKING:

@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.durations import DAY
-from pytest_k8sha.results.labels import listed, plural
+from pytest_k8sha.core.text import noun_for, plural
+from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.ownership.owners import UNKNOWN
 
 if TYPE_CHECKING:
@@ -26,7 +27,7 @@ def days(value: float | None) -> str:
     if rounded < 1:
         return "under 1 day"
 
-    return f"{rounded:g} day{'' if rounded == 1 else 's'}"
+    return f"{rounded:g} {noun_for(rounded, 'day')}"
 
 
 def headline(history: History) -> str:

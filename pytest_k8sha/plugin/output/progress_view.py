@@ -7,7 +7,6 @@ replaces them. Elsewhere a line is printed at growing intervals. `k8sha run` loa
 from __future__ import annotations
 
 import os
-import textwrap
 import threading
 from collections import Counter
 from collections.abc import Generator, Iterable, Mapping, Sequence
@@ -19,6 +18,7 @@ import pytest
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.text import shorten
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -179,7 +179,7 @@ class ProgressView:
         if self._live is None and self._clock.spent >= self._due:
             self._printed += 1
             self._due = self._clock.spent + PAUSES[min(self._printed, len(PAUSES) - 1)]
-            self._print(textwrap.shorten(text, 89, placeholder="…"))
+            self._print(shorten(" ".join(text.split()), 89))
 
     def _print(self, text: str) -> None:
         line = f"{self._clock.spent:7.1f} s  {text}"

@@ -6,10 +6,11 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.models.backups.tools import NO_TOOL
 from pytest_k8sha.results.answers.model import Basis, RunAnswer, ShortAnswer, not_known
 from pytest_k8sha.results.answers.observations import RunObservations, undecided
-from pytest_k8sha.results.labels import listed, plural
+from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.recovery.entry import DataEntry, DataState
 from pytest_k8sha.results.recovery.rows import CHECK as COVERAGE
 

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.results.answers import data, isolation, survival, takeover
 from pytest_k8sha.results.answers.model import (
     RunAnswer,
@@ -17,7 +18,7 @@ from pytest_k8sha.results.answers.model import (
 )
 from pytest_k8sha.results.answers.observations import RunObservations, undecided
 from pytest_k8sha.results.answers.skipped_checks import skipped_checks
-from pytest_k8sha.results.labels import listed, plural
+from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.overview import releases
 from pytest_k8sha.results.problems import Consequence, Problem, grouping
 from pytest_k8sha.results.problems.cause_table import FAILED_DRILL, FAILED_TEST

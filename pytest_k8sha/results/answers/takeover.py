@@ -7,10 +7,11 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.reason_code import ReasonCode
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.models.routes.route_apis import UNCONFIRMED
 from pytest_k8sha.results.answers.model import Basis, RunAnswer, ShortAnswer, not_known
 from pytest_k8sha.results.answers.observations import RunObservations, basis_of, undecided
-from pytest_k8sha.results.labels import listed, plural
+from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.problems import Consequence
 from pytest_k8sha.results.recovery.standby import StandbyView, standby_answers
 from pytest_k8sha.whatif.selection import STANDBY_CREDENTIALS, STANDBY_REHEARSAL

@@ -11,10 +11,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 from xml.etree import ElementTree as ET
 
-from pytest_k8sha.core import commands, limits
+from pytest_k8sha.core import limits
 from pytest_k8sha.core.errors import FileProblem, FileProblems
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.results.labels import plural
+from pytest_k8sha.core.text import plural, shorten
 
 if TYPE_CHECKING:
     from xml.etree.ElementTree import Element
@@ -160,6 +160,4 @@ def code_block(text: str) -> str:
 def _line(text: str) -> str:
     """Returns the text as one short line of HTML. An empty line would end the HTML block, and resume Markdown."""
     line = " ".join(text.split())
-    return escape(
-        line if len(line) <= _LONGEST_LINE else f"{commands.truncate(line, _LONGEST_LINE)}…"
-    )
+    return escape(shorten(line, _LONGEST_LINE))

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.core.verdicts.judge import described
-from pytest_k8sha.results.labels import plural
 from pytest_k8sha.results.not_checked import missing_rights, prerequisites
 from pytest_k8sha.results.screen import cut, wrap
 from pytest_k8sha.results.shared_values import shared

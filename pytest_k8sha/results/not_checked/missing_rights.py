@@ -6,8 +6,8 @@ import re
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.core.verdicts.judge import described
-from pytest_k8sha.results.labels import plural
 from pytest_k8sha.results.threshold import is_open
 
 if TYPE_CHECKING:

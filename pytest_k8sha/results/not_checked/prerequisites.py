@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.reason_code import ReasonCode
-from pytest_k8sha.results.labels import plural
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.results.shared_values import shared
 
 if TYPE_CHECKING:

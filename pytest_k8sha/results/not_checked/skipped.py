@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from pytest_k8sha.core import commands
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.core.text import one_line
+from pytest_k8sha.core.text import one_line, plural, shorten
 from pytest_k8sha.core.verdicts.judge import passed_reason, skipped_subjects
-from pytest_k8sha.results.labels import plural
 from pytest_k8sha.results.model import ReportModel, Result, severity_rank
 
 WIDTH = 240
@@ -45,7 +43,4 @@ def _line(result: Result) -> str:
 
 
 def _cut(text: str) -> str:
-    line = one_line(text)
-    if len(line) <= WIDTH:
-        return line
-    return f"{commands.truncate(line, WIDTH)}…"
+    return shorten(one_line(text), WIDTH)

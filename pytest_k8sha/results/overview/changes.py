@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.results import summary
-from pytest_k8sha.results.labels import listed, plural
+from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.overview.priorities import EXPLANATION, EXTRA, status
 from pytest_k8sha.results.screen import ScreenSection, cut
 

@@ -9,9 +9,10 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.text import noun_for, plural
 from pytest_k8sha.results.fixes import fix_text
 from pytest_k8sha.results.fixes.fix_plan import Target, can_be_printed
-from pytest_k8sha.results.labels import listed, plural
+from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.overview import releases
 from pytest_k8sha.results.overview.affected import affected_names
 from pytest_k8sha.results.overview.priorities import ENTRY, ESSENTIAL, EXPLANATION, EXTRA
@@ -184,7 +185,7 @@ def _rehearsed_patch(item: TodoItem, fix_command: str) -> list[str]:
     if fix_text.unresolved(first):
         label = "partial patch"
     else:
-        label = "patch" if patches == 1 else "patches"
+        label = noun_for(patches, "patch", "patches")
     if patches < len(item.problems):
         label += f" for {patches} of {len(item.problems)}"
 

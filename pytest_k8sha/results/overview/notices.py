@@ -8,9 +8,10 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.reason_code import ReasonCode
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.results import copies, summary
 from pytest_k8sha.results.dependencies import unobserved
-from pytest_k8sha.results.labels import listed, plural
+from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.not_checked import gaps, missing_rights
 from pytest_k8sha.results.overview import releases
 from pytest_k8sha.results.overview.priorities import ESSENTIAL, EXPLANATION, EXTRA, status

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from pytest_k8sha.core.text import noun_for
+
 
 @dataclass(frozen=True)
 class Selection:
@@ -31,6 +33,6 @@ class Selection:
         parts = []
         for noun, names in (("namespace", self.namespaces), ("team", self.teams)):
             if names:
-                label = noun if len(names) == 1 else f"{noun}s"
+                label = noun_for(len(names), noun)
                 parts.append(f"{label} {', '.join(names)}")
         return " of ".join(parts)

@@ -19,11 +19,11 @@ from pytest_k8sha.clusters.dependencies.graph import ALLOW_POLICY, DependencyMap
 from pytest_k8sha.core import text_subjects
 from pytest_k8sha.core.model import EXCEPT_TENANT, PLATFORM, UNASSIGNED, ObjectRef, Verdict
 from pytest_k8sha.core.reason_code import ReasonCode
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.core.text_subjects import NAME
 from pytest_k8sha.core.upgrade import records as upgrade
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.verdicts.listed_subjects import is_skip
-from pytest_k8sha.results.labels import plural
 from pytest_k8sha.results.model import Finding, Result, Selection
 from pytest_k8sha.results.ownership import exposure
 from pytest_k8sha.results.ownership.owners import Owners, namespace_of, namespace_of_ref

@@ -19,7 +19,7 @@ from functools import partial, reduce
 from pytest_k8sha.core.combined_fix import combine
 from pytest_k8sha.core.model import PLATFORM, ObjectRef, Verdict
 from pytest_k8sha.core.runtime import garbage_collection
-from pytest_k8sha.core.text import one_line
+from pytest_k8sha.core.text import one_line, shorten
 from pytest_k8sha.results import searches
 from pytest_k8sha.results.findings import Offender, identify
 from pytest_k8sha.results.model import ReportModel, severity_rank
@@ -330,9 +330,7 @@ def _group_in_title(groups: list[_Group], variant: str) -> _Group:
 
 def _observation(seen: str, length: int) -> str:
     """Returns what a finding saw, shortened, as the end of a title."""
-    text = one_line(seen)
-    if len(text) > length:
-        text = f"{text[: length - 1]}…"
+    text = shorten(one_line(seen), length)
     return f": {text}" if text else ""
 
 

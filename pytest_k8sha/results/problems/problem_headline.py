@@ -7,8 +7,9 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.results import labels
-from pytest_k8sha.results.labels import Headline, plural
+from pytest_k8sha.results.labels import Headline
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.model import ReportModel

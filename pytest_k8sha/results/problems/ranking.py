@@ -7,9 +7,9 @@ from collections.abc import Iterable, Sequence
 
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef, Purpose
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.results.copies import REHEARSALS
 from pytest_k8sha.results.dependencies.text import depend_on
-from pytest_k8sha.results.labels import plural
 from pytest_k8sha.results.model import severity_rank
 from pytest_k8sha.results.problems.cause_table import SEARCH_CAUSES, Cause, cause_named
 from pytest_k8sha.results.problems.entry_ids import entry_ids, entry_key

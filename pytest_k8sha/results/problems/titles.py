@@ -6,9 +6,9 @@ import re
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.text import one_line, plural_of
+from pytest_k8sha.core.text import one_line, plural, plural_of
 from pytest_k8sha.core.text_subjects import parse_ref
-from pytest_k8sha.results.labels import listed, plural
+from pytest_k8sha.results.labels import listed
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.model import ObjectRef

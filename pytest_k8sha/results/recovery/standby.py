@@ -7,8 +7,8 @@ from dataclasses import asdict, dataclass
 from typing import TYPE_CHECKING, Annotated, Any
 
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.results.fields import Count, Else, Words, read
-from pytest_k8sha.results.labels import plural
 from pytest_k8sha.results.shared_values import shared
 
 if TYPE_CHECKING:

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.results.labels import plural
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.results.overview.priorities import ESSENTIAL, EXTRA
 from pytest_k8sha.results.recovery.text import wrapped
 from pytest_k8sha.results.screen import ScreenSection

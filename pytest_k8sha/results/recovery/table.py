@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.results.fields import read
-from pytest_k8sha.results.labels import listed, plural
+from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.not_checked.missing_rights import missing_right
 from pytest_k8sha.results.recovery.entry import DataEntry, DataState
 from pytest_k8sha.results.recovery.restore_log import earlier_restores

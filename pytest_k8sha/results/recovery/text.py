@@ -8,8 +8,7 @@ import textwrap
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.tables import aligned_table, markdown_table
-from pytest_k8sha.core.text import one_line
-from pytest_k8sha.results.labels import plural
+from pytest_k8sha.core.text import one_line, plural, shorten
 from pytest_k8sha.results.overview.priorities import ENTRY, ESSENTIAL, EXPLANATION, EXTRA
 from pytest_k8sha.results.recovery.entry import (
     LOST_WITH_CLUSTER,
@@ -160,8 +159,4 @@ def _short_age(entry: DataEntry) -> str:
 
 def _shortened(text: str, width: int) -> str:
     """Drops the middle, because the names of claims and buckets often differ only at their end."""
-    if len(text) <= width:
-        return text
-    start = width // 2
-    end = len(text) - (width - start - 1)
-    return f"{text[:start]}…{text[end:]}"
+    return shorten(text, width, keep_end=True)

@@ -12,9 +12,10 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import text_subjects
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.results.copies import REHEARSALS
 from pytest_k8sha.results.dependencies.text import block_on_hang, depend_on
-from pytest_k8sha.results.labels import listed, plural
+from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.model import WORST_FIRST, Finding, ReportModel, Result, severity_rank
 from pytest_k8sha.results.rehearsals import rows
 from pytest_k8sha.results.shared_values import shared

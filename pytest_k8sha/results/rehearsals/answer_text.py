@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.tables import aligned_table
-from pytest_k8sha.core.text import one_line, printable
+from pytest_k8sha.core.text import one_line, plural, printable, shorten
 from pytest_k8sha.results.dependencies.text import POSSIBLE
-from pytest_k8sha.results.labels import listed, plural
+from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.rehearsals.answer import Sentence, answers, loses_cluster
 from pytest_k8sha.results.rehearsals.heat_map import VERDICT_STATES, Column, Grid, HeatMap
 from pytest_k8sha.results.screen import COLUMNS, ScreenSection, wrap
@@ -205,8 +205,4 @@ def _workload(subject: str) -> str:
 
 def _shorten(text: str, width: int) -> str:
     """Cuts the middle, since generated names differ at the end."""
-    text = one_line(text)
-    start = width // 3
-    if len(text) <= width:
-        return text
-    return f"{text[:start]}…{text[start + 1 - width :]}"
+    return shorten(one_line(text), width, keep_end=True)

@@ -9,7 +9,7 @@ from enum import IntEnum
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.results.labels import plural
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.results.rehearsals import rows
 
 if TYPE_CHECKING:

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.results.labels import plural
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.results.model import WORST_FIRST, ReportModel, Result, Totals
 from pytest_k8sha.results.sections.timeline import Timeline
 from pytest_k8sha.results.sections.timeline_svg import Picture, draw

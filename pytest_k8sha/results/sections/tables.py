@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.text import shorten
 from pytest_k8sha.results import searches
 from pytest_k8sha.results.model import WORST_FIRST
 from pytest_k8sha.results.recovery.rows import TABLES as RECOVERY_TABLES
@@ -202,9 +203,7 @@ def _text(value: object) -> str:
         return ""
 
     text = f"{value:,.4g}" if isinstance(value, float) else str(value)
-    if len(text) <= TEXT_SHOWN:
-        return text
-    return f"{text[:TEXT_SHOWN]}…"
+    return shorten(text, TEXT_SHOWN)
 
 
 def _differs(row: Mapping[str, Any]) -> bool:

@@ -9,6 +9,7 @@ from itertools import groupby
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.text import shorten
 from pytest_k8sha.results.sections.timeline import Clause, Timeline, interval
 from pytest_k8sha.results.sections.timeline_groups import Track, distinct_faults
 
@@ -152,7 +153,7 @@ class _Drawing:
         reached: list[float] = []  # where the label of each level ends
         for fault in self._all_faults:
             x = self._x(fault.start)
-            text = fault.name if len(fault.name) <= 60 else f"{fault.name[:59]}…"
+            text = shorten(fault.name, 60)
             width = _CHARACTER_WIDTH * len(text)
             label_on_left = x + width > WIDTH  # it would not fit to the right of its beginning
             begin = max(LEFT, x - width) if label_on_left else x
@@ -212,7 +213,7 @@ class _Drawing:
         for name, spans in by_cluster.items():
             # Clusters such as prod-eu-west-1 and prod-eu-west-2 differ at the end.
             label = f"from {name}" if len(name) <= 7 else name
-            self._row_label(label if len(label) <= 12 else f"…{label[-11:]}", self._y + 9)
+            self._row_label(shorten(label, 12, keep_end=True), self._y + 9)
             for span in spans:
                 self._box(span.start, span.end, self._y, 10, "tl-answered", f"answered by {name}")
             self._y += 17

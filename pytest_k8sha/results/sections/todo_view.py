@@ -12,10 +12,10 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core import commands
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.results.dependencies.text import POSSIBLE, depend_on
 from pytest_k8sha.results.fixes import fix_text
 from pytest_k8sha.results.fixes.fix_plan import Target
-from pytest_k8sha.results.labels import plural
 from pytest_k8sha.results.model import ReportModel, severity_rank
 from pytest_k8sha.results.problems import Consequence, Problem, TodoItem, first_entries, problems
 from pytest_k8sha.results.problems.grouping import todo_items

@@ -7,8 +7,8 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.results.findings import INCONCLUSIVE, foreign_clusters, identify
-from pytest_k8sha.results.labels import plural
 from pytest_k8sha.results.model import severity_rank
 from pytest_k8sha.results.problems import symptoms
 

@@ -14,7 +14,7 @@ from pytest_k8sha.clusters.providers.twin import redaction
 from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
 from pytest_k8sha.core.kubernetes.objects import group_of
-from pytest_k8sha.core.text import one_line
+from pytest_k8sha.core.text import one_line, shorten
 from pytest_k8sha.whatif.change import merging
 
 if TYPE_CHECKING:
@@ -253,9 +253,4 @@ def _dotted(path: _Path) -> str:
 
 def _shortened(text: str, length: int) -> str:
     """Returns the text on one line. Cuts the middle, since tags and digests differ at the end."""
-    text = one_line(text)
-    if len(text) <= length:
-        return text
-
-    half = (length - 1) // 2
-    return f"{text[:half]}…{text[-half:]}"
+    return shorten(one_line(text), length, keep_end=True)

@@ -9,9 +9,10 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.dependencies import declared
 from pytest_k8sha.clusters.dependencies.graph import DependencyMap, parts_of
 from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.plugin.recording.dependencies import save_map
 from pytest_k8sha.results.dependencies import searched
-from pytest_k8sha.results.labels import listed, plural
+from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.ownership.owners import Owners
 from pytest_k8sha.results.ownership.selection import Selection
 from pytest_k8sha.results.ownership.team_scope import Scope

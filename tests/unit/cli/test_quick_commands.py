@@ -26,7 +26,7 @@ RECORD = str(next((Path(__file__).parents[1] / "compat" / "stored").rglob("recor
 LARGE = (
     "pydantic",
     "pydantic_core",
-    "rich",
+    "rich.console",
     "pytest",
     "urllib3",
     "kubernetes",

@@ -20,6 +20,7 @@ from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.kubernetes.selectors import text
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.models.scheduler.topology import Topology
 from pytest_k8sha.models.workloads import remedies, scale_to_zero, unmanaged_pods
 from pytest_k8sha.models.workloads.controls import REDUNDANCY
@@ -171,7 +172,7 @@ def _judge_replica_count(topology: Topology, workload: Workload, least: int) -> 
     scaler = inventory.indexes.autoscaler_of(workload)
     minimum = inventory.wanted(workload)
 
-    words = ["1 replica" if minimum == 1 else f"{minimum} replicas"]
+    words = [plural(minimum, "replica")]
     if minimum != workload.replicas:
         words.append("at its autoscaler's minimum")
     if workload.counted:

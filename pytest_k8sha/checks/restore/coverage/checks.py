@@ -22,7 +22,7 @@ from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.core.text import listed
+from pytest_k8sha.core.text import listed, plural
 from pytest_k8sha.lint.containers.pods import Scope
 from pytest_k8sha.lint.containers.servers import data_outside_claim
 from pytest_k8sha.models.backups import claims as cluster_claims
@@ -406,7 +406,7 @@ def _no_tool(cluster: str, claims: Sequence[Claim]) -> Finding:
     """Returns the one finding for all claims of a cluster without a backup tool. It names databases first."""
     by_importance = sorted(claims, key=lambda claim: claim.content.value)
     workloads = list(dict.fromkeys(str(claim.workload) for claim in by_importance))
-    count = "1 claim holds" if len(claims) == 1 else f"{len(claims)} claims hold"
+    count = plural(len(claims), "claim holds", "claims hold")
     seen = (
         f"no backup tool was found, and {count} the data of {listed(workloads)}; "
         "backups made outside the cluster are not visible"

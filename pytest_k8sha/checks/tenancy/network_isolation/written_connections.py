@@ -17,7 +17,7 @@ from pytest_k8sha.core.catalogue import permissions
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ALL_NAMESPACES, EXCEPT_TENANT, OTHER_TENANTS, ObjectRef
-from pytest_k8sha.core.text import listed
+from pytest_k8sha.core.text import listed, noun_for
 from pytest_k8sha.core.verdicts.judge import about
 from pytest_k8sha.lint.manifest_rules import tenancy_rules
 from pytest_k8sha.models.network import enforcement, tenant_connections
@@ -507,7 +507,7 @@ def _tenant_refs(names: Iterable[str]) -> list[ObjectRef]:
 
 
 def _subject(sources: Sequence[str], target: TenantPods) -> str:
-    return f"tenant{'s' if len(sources) > 1 else ''} {', '.join(sources)} → tenant {target.name}"
+    return f"{noun_for(len(sources), 'tenant')} {', '.join(sources)} → tenant {target.name}"
 
 
 def _finding_name(target: TenantPods) -> str:

@@ -58,6 +58,7 @@ from pytest_k8sha.core.kubernetes.conditions import is_observed, is_ready
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.runtime import processes
+from pytest_k8sha.core.text import plural
 
 if TYPE_CHECKING:
     from pydantic import BaseModel
@@ -321,8 +322,7 @@ class KindProvider(Provider):
     ) -> dict[str, float]:
         """Runs `kind create`, and waits until pods can run. Returns the seconds from the start to the end of each
         step."""
-        nodes = "nodes" if options.nodes > 1 else "node"
-        count = "from a file" if options.config else f"with {options.nodes} {nodes}"
+        count = "from a file" if options.config else f"with {plural(options.nodes, 'node')}"
         kubeconfig = request.place / "kubeconfig"
         config = request.place / "kind.yaml"
         for attempt in range(1, _CREATE_TRIES + 1):
@@ -487,8 +487,8 @@ def _unready(client: Client) -> list[str]:
         return int(status.get("numberReady", status.get("readyReplicas")) or 0) < int(replicas)
 
     workloads = []
-    for plural in ("deployments", "daemonsets"):
-        workloads.extend(client.get(f"/apis/apps/v1/{plural}")["items"])
+    for resource in ("deployments", "daemonsets"):
+        workloads.extend(client.get(f"/apis/apps/v1/{resource}")["items"])
 
     return [
         f"{obj['metadata']['namespace']}/{obj['metadata']['name']}"

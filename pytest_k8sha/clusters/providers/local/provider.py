@@ -23,6 +23,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.runtime import file_locks, processes
 from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.core.text import plural
 
 if TYPE_CHECKING:
     from pydantic import BaseModel
@@ -115,7 +116,7 @@ class LocalProvider:
 
     def capabilities(self, state: ClusterState) -> Mapping[str, str]:
         options = LocalOptions.model_validate(state.options)
-        how = f"the local provider, {options.members} member{'s' if options.members > 1 else ''}"
+        how = f"the local provider, {plural(options.members, 'member')}"
         capabilities = {
             f"members:{options.members}": how,
             "faults:members": "the supervisor stops, kills, freezes and starts programs",

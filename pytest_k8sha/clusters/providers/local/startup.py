@@ -24,6 +24,7 @@ from pytest_k8sha.core import clock, wait
 from pytest_k8sha.core.errors import K8shaError, StartFailed, WaitTimeout
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.runtime import processes
+from pytest_k8sha.core.text import plural
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.etcd import Etcd
@@ -161,8 +162,7 @@ class Startup:
     def _launch_supervisor(self, hold: ports.Hold) -> processes.ProcessId:
         request = self.request
         count = self.options.members
-        noun = "members" if count > 1 else "member"
-        request.progress(f"starting {count} control-plane {noun}")
+        request.progress(f"starting {plural(count, 'control-plane member')}")
 
         entry = request.journal.intent(
             "process", cluster=request.name, place=str(request.place), role="supervisor"

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.safety.secret_masks import Masks
+from pytest_k8sha.core.text import shorten
 from pytest_k8sha.models.diagnosis.failure_state import container_logs, object_summary
 from pytest_k8sha.models.diagnosis.failure_state.object_reader import Reader
 from pytest_k8sha.models.rbac import grants
@@ -102,8 +103,7 @@ class Diagnosis:
 
     def add(self, section: str, line: str, *, notable: bool = False) -> None:
         """Adds a shortened line to a section, unless the diagnosis has reached `LIMIT`."""
-        text = " ".join(line.split())
-        text = text if len(text) <= LINE else text[: LINE - 1] + "…"
+        text = shorten(" ".join(line.split()), LINE)
         self.size += len(text.encode()) + 8
         if self.size > LIMIT:
             self.data.setdefault("left out", ["the rest, because of the size limit"])

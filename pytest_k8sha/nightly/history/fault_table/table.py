@@ -10,11 +10,11 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.nightly.history.fault_table import commands, drills, trials
 from pytest_k8sha.nightly.history.fault_table.evidence import FAULTS, Evidence, Ref, identity
 from pytest_k8sha.results import copies
 from pytest_k8sha.results.fields import moment
-from pytest_k8sha.results.labels import plural
 from pytest_k8sha.results.ownership.owners import Owners
 from pytest_k8sha.results.tracking.coverage import Workloads
 
