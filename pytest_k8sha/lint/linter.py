@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.runtime import garbage_collection
-from pytest_k8sha.core.text import listed
+from pytest_k8sha.core.text import listed, plural
 from pytest_k8sha.lint import fixes, rule_runner, rules
 from pytest_k8sha.lint.api_versions import class_of
 from pytest_k8sha.lint.engine.finding import LintFinding, Rule
@@ -31,7 +31,6 @@ from pytest_k8sha.lint.engine.result import NOTHING_EVALUATED, LintResult, apart
 from pytest_k8sha.lint.for_systems import config_files, text_files
 from pytest_k8sha.lint.for_systems.system_rules import rules_for
 from pytest_k8sha.lint.manifest_rules import empty_selectors
-from pytest_k8sha.lint.output import counted
 from pytest_k8sha.lint.sources import objects, origins, refusals, skipped
 from pytest_k8sha.lint.sources.applied_sets import applied_sets
 from pytest_k8sha.lint.sources.unrendered import KIND, KUSTOMIZATIONS, text_of
@@ -148,7 +147,7 @@ class Result(LintResult):
             settings = listed(list(dict.fromkeys(self.unresolved_addresses)), skipped.NAMED)
             lines.append(f"addresses of Services that are not in these manifests: {settings}")
         if self.unknown:
-            results = counted(len(self.unknown), "result")
+            results = plural(len(self.unknown), "result")
             lines.append(
                 f"{results} unknown from the manifests alone: --format json gives the reasons"
             )

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from pytest_k8sha.core.registry import ExtensionPoint
-from pytest_k8sha.lint.output import counted
+from pytest_k8sha.core.text import plural
 
 
 @dataclass(frozen=True)
@@ -100,7 +100,7 @@ def summary(skipped: Sequence[Skipped]) -> Iterator[str]:
         shown = ", ".join(_with_count(name, count) for name, count in names.most_common(NAMED))
         if len(names) > NAMED:
             shown = f"{shown} and {len(names) - NAMED} more in --format json"
-        yield f"not checked: {counted(names.total(), type_)} ({reason}): {shown}"
+        yield f"not checked: {plural(names.total(), type_)} ({reason}): {shown}"
 
 
 def _with_count(name: str, count: int) -> str:
