@@ -21,9 +21,6 @@ if TYPE_CHECKING:
         CertificateIssuer,
         TlsHost,
     )
-    from pytest_k8sha.checks.availability.networking.ingresses import (
-        IngressController as IngressController,
-    )
     from pytest_k8sha.checks.availability.stateful.storage import (
         StorageHealthRule as StorageHealthRule,
     )
@@ -144,6 +141,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.models.nodes.node_autoscalers import NodeAutoscaler as NodeAutoscaler
     from pytest_k8sha.models.nodes.node_bound_pods import NodeBoundPods
     from pytest_k8sha.models.rbac.default_permissions import DefaultPermissions
+    from pytest_k8sha.models.routes.ingress_classes import IngressController as IngressController
     from pytest_k8sha.models.routes.network_components import FlowRelay as FlowRelay
     from pytest_k8sha.models.routes.network_components import NetworkComponent as NetworkComponent
     from pytest_k8sha.models.routes.route_apis import RouteAPI as RouteAPI

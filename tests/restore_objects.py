@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from pytest_k8sha.experiments.backups.manifests.backup import Backup, Key
+from pytest_k8sha.core.kubernetes.object_keys import Key
+from pytest_k8sha.experiments.backups.manifests.backup import Backup
 
 ZONE = "topology.kubernetes.io/zone"
 NAMESPACE = "depot"

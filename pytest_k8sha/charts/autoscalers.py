@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.charts.steps import ReleaseStep, StepName
 from pytest_k8sha.core.kubernetes.autoscalers import min_active_replicas, scale_target
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import value_at
-from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster

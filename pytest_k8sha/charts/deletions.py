@@ -18,7 +18,7 @@ from pytest_k8sha.systems.helm.releases.objects import CLAIM, DEFINITION, State,
 if TYPE_CHECKING:
     from pytest_k8sha.charts.history import History
     from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.whatif.change.manifests import Key
+    from pytest_k8sha.core.kubernetes.object_keys import Key
 
 STEPS = (StepName.UPGRADE, StepName.REPEAT, StepName.ROLLBACK)
 

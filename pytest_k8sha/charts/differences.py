@@ -9,8 +9,8 @@ from pytest_k8sha.whatif.change import fields
 
 if TYPE_CHECKING:
     from pytest_k8sha.charts.steps import ReleaseStep
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.whatif.change.manifests import Key
 
 
 def data_of(obj: Object) -> dict[str, str]:

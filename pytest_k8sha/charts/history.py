@@ -18,8 +18,8 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.charts.case import UpgradeCase
     from pytest_k8sha.charts.real_pods.observations import Observation
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.whatif.change.manifests import Key
 
 
 @dataclass

@@ -15,13 +15,13 @@ from pytest_k8sha.charts.steps import ReleaseStep, StepName
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError, KindNotServed
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import annotations_of
 from pytest_k8sha.systems.helm.releases import simulation
 from pytest_k8sha.systems.helm.releases.masking import ValueMask
 from pytest_k8sha.systems.helm.releases.node_pools import NodePools
 from pytest_k8sha.systems.helm.releases.objects import DEFINITION, State, hook_events
 from pytest_k8sha.systems.helm.releases.runner import Operation, ReleaseRunner, helm_version
-from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.charts.case import UpgradeCase
@@ -343,7 +343,7 @@ class _Release:
             try:
                 resource = self._cluster.resource(manifest["apiVersion"], key.kind)
             except KindNotServed:
-                step.unserved[key._replace(namespace=namespace)] = manifest["apiVersion"]
+                step.unserved[replace(key, namespace=namespace)] = manifest["apiVersion"]
                 continue
 
             existing = resource.find(key.name, namespace)

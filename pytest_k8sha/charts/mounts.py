@@ -9,6 +9,7 @@ from posixpath import join, normpath, relpath
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.charts import differences, pods
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.pod_templates import built_in_template
 from pytest_k8sha.core.kubernetes.storage import stateful_set_claim
@@ -18,7 +19,6 @@ from pytest_k8sha.models.workloads.pod_references import references
 from pytest_k8sha.models.workloads.state import data_volumes
 from pytest_k8sha.models.workloads.workload import Workload
 from pytest_k8sha.systems.helm.releases.objects import CLAIM, State
-from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.charts.history import History

@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.charts import deletions, differences, refusals, repetition
 from pytest_k8sha.charts.steps import ReleaseStep, StepName
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.rollouts import is_manual
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.systems.helm.releases.objects import CLAIM, DEFINITION, hook_events
-from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.charts.history import History

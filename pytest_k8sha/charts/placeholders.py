@@ -4,17 +4,18 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from dataclasses import replace
 from difflib import get_close_matches
 from itertools import product
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.charts.rendering import Rendering, objects_of
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import group_of, value_at
 from pytest_k8sha.core.text import plural_of
 from pytest_k8sha.lint import api_versions
 from pytest_k8sha.systems.helm.releases.objects import DEFINITION
-from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.charts.history import History
@@ -84,7 +85,7 @@ def findings(history: History) -> Iterator[Finding]:
                 "and the cluster has no CRD that shows whether that exists; remedy: pass the CRD with --apply"
             )
             key = Key.of(after)
-            key = key._replace(namespace=key.namespace or history.case.release)
+            key = replace(key, namespace=key.namespace or history.case.release)
             yield history.inconclusive(key, text, "api-unknown")
 
 

@@ -9,10 +9,10 @@ from pytest_k8sha.charts import permissions
 from pytest_k8sha.charts.steps import ReleaseStep, StepName
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
 from pytest_k8sha.core.kubernetes.endpoints import serving_pods
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.pod_templates import built_in_template
 from pytest_k8sha.core.kubernetes.ports import target_port_number
 from pytest_k8sha.models.workloads.pod_references import CLUSTER_SCOPED, Reference, references
-from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.charts.history import History

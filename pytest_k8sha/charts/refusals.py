@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.charts import autoscalers, pods, stale_crds
 from pytest_k8sha.charts.steps import ReleaseStep, StepName
 from pytest_k8sha.core import commands
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import annotations_of, value_at
 from pytest_k8sha.core.text import listed, one_line, shorten
 from pytest_k8sha.systems.helm.releases.objects import CLAIM, hook_events
 from pytest_k8sha.whatif.change import fields
-from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.charts.history import History

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import FileProblems
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.systems.helm.charts import api_versions
-from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.discovery import Kind
@@ -70,7 +70,7 @@ class Rendering:
     def find(self, key: Key) -> Object | None:
         """Returns the manifest of an object. Most templates omit the namespace."""
         for manifest in self.templates():
-            if Key.of(manifest) in {key, key._replace(namespace="")}:
+            if Key.of(manifest) in {key, replace(key, namespace="")}:
                 return manifest
         return None
 

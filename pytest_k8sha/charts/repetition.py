@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.charts import differences, pods
 from pytest_k8sha.charts.rendering import objects_of
 from pytest_k8sha.charts.steps import ReleaseStep, StepName
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.systems.helm.releases.objects import hook_events
-from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.charts.history import History

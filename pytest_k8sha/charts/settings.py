@@ -18,8 +18,8 @@ from pytest_k8sha.systems.helm.releases.objects import State, pods_of
 if TYPE_CHECKING:
     from pytest_k8sha.charts.history import History
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.whatif.change.manifests import Key
 
 _FIELDS = {"ConfigMap": "configMap", "Secret": "secret"}
 _RELOADER = re.compile("reload|watcher")

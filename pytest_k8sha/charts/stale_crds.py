@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.charts import permissions
 from pytest_k8sha.charts.rendering import Rendering, objects_of
 from pytest_k8sha.charts.steps import ReleaseStep, StepName
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.systems.helm.releases.objects import DEFINITION
-from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.charts.history import History
@@ -28,7 +29,7 @@ def changed(old: Rendering, new: Rendering) -> dict[Key, Object]:
     """Returns the definitions in crds/ that are new or different."""
     documents = [document for document in new.not_in(old) if document.is_in_crds_folder]
     definitions = [obj for obj in objects_of(documents) if obj["kind"] == DEFINITION]
-    return {Key.of(obj)._replace(namespace=""): obj for obj in definitions}
+    return {replace(Key.of(obj), namespace=""): obj for obj in definitions}
 
 
 def findings(history: History) -> Iterator[Finding]:

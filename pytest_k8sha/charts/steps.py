@@ -7,10 +7,10 @@ from enum import StrEnum
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.systems.helm.releases.objects import State
     from pytest_k8sha.systems.helm.releases.pod_failures import PodFailure
     from pytest_k8sha.systems.helm.releases.runner import Operation
-    from pytest_k8sha.whatif.change.manifests import Key
 
 
 class StepName(StrEnum):

@@ -12,8 +12,8 @@ from pytest_k8sha.systems.helm.releases.objects import CLAIM, DEFINITION, State,
 
 if TYPE_CHECKING:
     from pytest_k8sha.charts.steps import ReleaseStep
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.systems.helm.releases.runner import ReleaseRunner
-    from pytest_k8sha.whatif.change.manifests import Key
 
 _WITH_DATA = {CLAIM, DEFINITION, "Namespace", "PersistentVolume"}
 """Replacing one of these is a loss of data, and no way to upgrade."""

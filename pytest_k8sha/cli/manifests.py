@@ -153,7 +153,7 @@ def restore_manifests(
 def _add_namespaces(backup: Backup, cluster: Cluster) -> list[str]:
     """Adds the namespaces that the backup's objects need and that neither it nor the cluster has.
     ``kubectl get -n shop`` exports the objects in a namespace, but not the namespace itself."""
-    from pytest_k8sha.experiments.backups.manifests.backup import Key
+    from pytest_k8sha.core.kubernetes.object_keys import Key
 
     added = []
     for name in sorted({key.namespace for key in backup.objects} - {""}):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha.experiments.backups.manifests.backup import Key
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.systems.velero import modifiers
 from pytest_k8sha.systems.velero.archive import Stored
 from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan

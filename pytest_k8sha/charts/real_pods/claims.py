@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.charts.real_pods.observations import Reason
 from pytest_k8sha.core.errors import ApiError, NotEvaluated
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import annotations_of, name_of
 from pytest_k8sha.core.kubernetes.owners import owner_of, without_template_hash
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
@@ -15,7 +16,6 @@ from pytest_k8sha.core.model import nonce
 from pytest_k8sha.experiments.writes.data_loss.stores import READ_TIMEOUT, FileStore
 from pytest_k8sha.experiments.writes.data_loss.writes import Record, WriteOutcome
 from pytest_k8sha.systems.helm.releases.objects import CLAIM
-from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster

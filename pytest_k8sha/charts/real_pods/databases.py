@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.charts.real_pods.claims import require_own_volume
 from pytest_k8sha.charts.real_pods.observations import Reason
 from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.storage import claim_names
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.experiments.databases import operators
@@ -15,7 +16,6 @@ from pytest_k8sha.experiments.databases.database import await_primary, database_
 from pytest_k8sha.experiments.databases.pod_database import PodDatabase
 from pytest_k8sha.experiments.writes.data_loss.stores import SqlRefused
 from pytest_k8sha.systems.helm.releases.objects import CLAIM
-from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from pytest_k8sha.charts.steps import StepName
-    from pytest_k8sha.whatif.change.manifests import Key
+    from pytest_k8sha.core.kubernetes.object_keys import Key
 
 
 @dataclass(frozen=True)

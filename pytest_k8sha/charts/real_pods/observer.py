@@ -21,8 +21,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.charts.history import History
     from pytest_k8sha.charts.real_pods.service_requests import Request
     from pytest_k8sha.charts.steps import ReleaseStep
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.systems.helm.releases.runner import ReleaseRunner
-    from pytest_k8sha.whatif.change.manifests import Key
 
 
 class Observer:

@@ -10,12 +10,12 @@ from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
 from pytest_k8sha.clusters.verbs.conditions import readiness
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.systems.helm.releases.objects import DEFINITION, WORKLOADS, pods_of
-from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.charts.history import History

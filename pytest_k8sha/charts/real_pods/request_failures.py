@@ -20,8 +20,8 @@ from pytest_k8sha.systems.helm.releases.objects import pods_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.charts.real_pods.timeline import PodTimes
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.whatif.change.manifests import Key
 
 _LAG = 5.0
 """Seconds by which the routing rules of a busy node can follow a change of a pod."""

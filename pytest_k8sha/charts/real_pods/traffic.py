@@ -23,9 +23,9 @@ from pytest_k8sha.experiments.traffic.traffic import RECOVERY
 
 if TYPE_CHECKING:
     from pytest_k8sha.charts.steps import ReleaseStep
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.systems.helm.releases.runner import ReleaseRunner
-    from pytest_k8sha.whatif.change.manifests import Key
 
 RATE = 20
 TIMEOUT = 5.0

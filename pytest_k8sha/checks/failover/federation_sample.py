@@ -18,10 +18,10 @@ from pytest_k8sha.clusters import pod_ids
 from pytest_k8sha.clusters.identity import distinct
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, TransportError
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.model import ObjectRef, Verdict, nonce
 from pytest_k8sha.core.wait import parallel_map
-from pytest_k8sha.experiments.backups.manifests.backup import Key
 from pytest_k8sha.experiments.failover.plan import FailoverMember, Loss
 from pytest_k8sha.experiments.failover.scenarios import cluster_faults
 from pytest_k8sha.experiments.faults.engine import Observation

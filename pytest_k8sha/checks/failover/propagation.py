@@ -14,8 +14,8 @@ from pytest_k8sha.clusters.identity import ClusterSubject
 from pytest_k8sha.clusters.kube.normalize import normal
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.finding import Subject
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.experiments.backups.manifests.backup import Key
 from pytest_k8sha.experiments.federation.propagation import CHANGE_CONTROLS, without_marks
 from pytest_k8sha.models.fleet import drift
 

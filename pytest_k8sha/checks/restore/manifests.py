@@ -33,8 +33,9 @@ from pytest_k8sha.experiments.probes.thresholds import check_age, in_time
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.core.verdicts.judge import Judge
-    from pytest_k8sha.experiments.backups.manifests.backup import Backup, Key
+    from pytest_k8sha.experiments.backups.manifests.backup import Backup
     from pytest_k8sha.experiments.backups.plan import ManifestsPlan, Objectives, Plan
 
 ANEW = "create a new backup with `k8sha backup manifests`, and copy all of it"

@@ -183,6 +183,7 @@ def _cluster_option(path: Path, question: WhatIf) -> str:
     """Returns the value of ``--cluster`` for a copy of the cluster in a snapshot."""
     from pytest_k8sha.clusters.providers.twin import snapshot_file
     from pytest_k8sha.clusters.spec import NAME
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.whatif.change import manifests
 
     if "," in str(path):
@@ -195,7 +196,7 @@ def _cluster_option(path: Path, question: WhatIf) -> str:
     name = source if NAME.fullmatch(source) else "snapshot"
 
     objects = [*question.manifests, *question.base_manifests]
-    groups = manifests.schema_groups(manifests.Key.of(obj) for obj in objects)
+    groups = manifests.schema_groups(Key.of(obj) for obj in objects)
     schemas = "+".join(sorted(group for group in groups if _GROUP.fullmatch(group)))
     option = f"{name}=twin,snapshot={path},schemas={schemas or 'none'}"
 

@@ -6,7 +6,8 @@ The functions are pure: they take objects or manifests, and need no cluster. Eac
 Start with `objects`, which has the type `Object`, and then find your question:
 
 Any object
-    `owners`, `conditions`, `selectors` (`label_index` for many at once), `well_known_labels`, `names`, `patches`
+    `object_keys`, `owners`, `conditions`, `selectors` (`label_index` for many at once), `well_known_labels`, `names`,
+    `patches`
 What a pod declares
     `pod_templates`, `containers`, `image_names`, `flags`, `ports`, `storage`
 What a pod requests, and whether that is allowed
@@ -17,6 +18,8 @@ The pods of a workload
     `pod_status`, `rollouts`, `disruption_budgets`, `autoscalers`
 What a Service, a claim or an Ingress uses
     `endpoints`, `ports`, `default_classes`
+Whether a component of the control plane is alive
+    `health_checks`, `leases`
 The formats of values
     `quantity`, `timestamps`, `go_durations`, `versions`, `yaml_scalars`
 """

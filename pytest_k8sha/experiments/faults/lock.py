@@ -17,13 +17,14 @@ from filelock import FileLock, Timeout
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, K8shaError
+from pytest_k8sha.core.kubernetes.leases import age
 from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of
 from pytest_k8sha.core.kubernetes.timestamps import format_micro_timestamp
 from pytest_k8sha.core.model import LABEL_RUN
 from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.experiments.probes.cluster_health.control_plane import age, server_time
+from pytest_k8sha.experiments.probes.cluster_health.control_plane import server_time
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster

@@ -2,6 +2,3 @@
 
 Start with `plan`, then `propagation`.
 """
-
-VERBS = ("get", "list", "create", "update", "delete")
-"""The verbs that are checked for each resource; the table shows ``all`` if each is allowed."""

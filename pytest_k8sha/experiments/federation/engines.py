@@ -12,9 +12,9 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol
 
 from pytest_k8sha.core.errors import K8shaError, UsageError
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import parallel_map
-from pytest_k8sha.experiments.backups.manifests.backup import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster

@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING, ClassVar, Literal
 
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
 from pytest_k8sha.core.kubernetes.conditions import conditions_of
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.experiments.backups.manifests.backup import Key
 from pytest_k8sha.experiments.federation.engines import ClusterOverride, FederationEngine, put, take
 from pytest_k8sha.experiments.federation.plan import Plan
 

@@ -18,9 +18,9 @@ from pytest_k8sha.clusters.identity import distinct
 from pytest_k8sha.clusters.kube.normalize import differences, normal
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError, WaitTimeout
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.wait import eventually, parallel_map
-from pytest_k8sha.experiments.backups.manifests.backup import Key
 from pytest_k8sha.experiments.federation.engines import ClusterOverride, FederationEngine, take
 from pytest_k8sha.experiments.federation.hub import members_of
 from pytest_k8sha.experiments.probes import thresholds

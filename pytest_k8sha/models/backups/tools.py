@@ -14,7 +14,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.finding import RootCause
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.model import ObjectRef
-    from pytest_k8sha.experiments.backups.namespaces.method import SavedNamespace
     from pytest_k8sha.models.backups.claims import Claim
     from pytest_k8sha.models.backups.objects import ClusterObjects
 
@@ -155,8 +154,6 @@ class BackupTool:
     handles: Callable[[Claim], bool] = bool
     operator_group: str = ""
     """For a database operator, its API group. The tool then knows all that the operator does for backups."""
-    namespace_backup: type[SavedNamespace] | None = None
-    """Implements `Cluster.backup` on the clusters that have the tool."""
     snapshot_store: Callable[[ClusterObjects, Claim, str], Store] | None = None
     """For a storage system, implements `Stores.of_snapshot` for the claims that it handles."""
 

@@ -27,14 +27,14 @@ from pytest_k8sha.core.durations import HOUR
 from pytest_k8sha.core.errors import ApiError, K8shaError, RequestError
 from pytest_k8sha.core.kubernetes import pod_resources
 from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
+from pytest_k8sha.core.kubernetes.health_checks import parse_health
+from pytest_k8sha.core.kubernetes.leases import age
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import is_daemon_set_pod, owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.kubernetes.versions import minor_of
-from pytest_k8sha.experiments.federation import VERBS
-from pytest_k8sha.experiments.probes.cluster_health.control_plane import age, parse_health
 from pytest_k8sha.models.nodes import node_lifecycle
 from pytest_k8sha.models.rbac.access import Pair, Rule
 
@@ -59,6 +59,8 @@ NAMESPACED = (
 )
 CLUSTER_WIDE = (("", "namespaces"), ("", "nodes"))
 """The resources of the permission table, as (group, resource)."""
+VERBS = ("get", "list", "create", "update", "delete")
+"""The verbs that are checked for each resource; the table shows ``all`` if each is allowed."""
 
 IDENTITY, HEALTH, NODES = "identity", "health", "nodes and resources"
 """Parts of a status, as named in `ClusterStatus.unread`."""

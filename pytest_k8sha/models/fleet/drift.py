@@ -26,11 +26,11 @@ from pytest_k8sha.core.errors import (
     RequestError,
     UsageError,
 )
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.core.kubernetes.ports import protocol_of
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import at_once
-from pytest_k8sha.experiments.backups.manifests.backup import Key
 from pytest_k8sha.models.routes.route_apis import ROUTE_APIS
 
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.experiments.federation import VERBS
+from pytest_k8sha.models.fleet.cluster_status import VERBS
 from pytest_k8sha.models.fleet.table import COLUMNS, FRAME, NAME, RIGHTS, ClusterHealth
 
 if TYPE_CHECKING:

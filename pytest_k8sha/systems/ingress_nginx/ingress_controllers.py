@@ -11,12 +11,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.availability.networking.ingresses import (
-    CLASS,
-    RULE,
-    Controllers,
-    controller_of,
-)
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.kubernetes.flags import command_line, parse_flags
 from pytest_k8sha.core.safety.redact import MASK
@@ -28,6 +22,7 @@ from pytest_k8sha.extension import (
     annotations_of,
     redact_text,
 )
+from pytest_k8sha.models.routes.ingress_classes import CLASS, RULE, Controllers, controller_of
 from pytest_k8sha.models.workloads.model import subject
 
 if TYPE_CHECKING:

@@ -10,7 +10,6 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.availability.networking.ingresses import RULE, Controllers, controller_of
 from pytest_k8sha.extension import (
     Finding,
     IngressController,
@@ -18,6 +17,7 @@ from pytest_k8sha.extension import (
     RequestError,
     annotations_of,
 )
+from pytest_k8sha.models.routes.ingress_classes import RULE, Controllers, controller_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Object

@@ -14,6 +14,7 @@ from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
 from pytest_k8sha.core.finding import RootCause, ref_of
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.text import listed
+from pytest_k8sha.experiments.backups.namespaces.method import NamespaceBackupTool
 from pytest_k8sha.extension import is_being_deleted, labels_of, name_of, value_at
 from pytest_k8sha.models.backups import claims as cluster_claims
 from pytest_k8sha.models.backups.objects import REDACTED, is_redacted
@@ -21,7 +22,6 @@ from pytest_k8sha.models.backups.tools import (
     OUTSIDE,
     RECENT,
     THEN_BACK_UP,
-    BackupTool,
     Coverage,
     State,
     Store,
@@ -534,4 +534,4 @@ class _Schedule:
         )
 
 
-BACKUP_TOOLS = [BackupTool("Velero", _coverage, namespace_backup=VeleroBackup)]
+BACKUP_TOOLS = [NamespaceBackupTool("Velero", _coverage, method=VeleroBackup)]

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import normalize
-from pytest_k8sha.experiments.backups.manifests.backup import Key
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.extension import annotations_of
 
 if TYPE_CHECKING:

@@ -13,7 +13,7 @@ from pytest_k8sha.clusters.verbs.references import ObjectName
 from pytest_k8sha.clusters.verbs.wait import Wait
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import ApiError, WaitFailed
-from pytest_k8sha.experiments.backups.manifests.backup import Key
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.experiments.backups.manifests.restore import clean
 from pytest_k8sha.experiments.backups.namespaces.method import (
     BackupFailed,

@@ -14,7 +14,7 @@ from pytest_k8sha.extension import owner_of, value_at
 from pytest_k8sha.systems.velero.expected import without_velero_containers
 
 if TYPE_CHECKING:
-    from pytest_k8sha.experiments.backups.manifests.backup import Key
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.extension import Cluster, Object
 
 VOLUMES, CLAIMS = "persistentvolumes", "persistentvolumeclaims"

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import changes
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.experiments.backups.manifests import backup as backups
-from pytest_k8sha.experiments.backups.manifests.backup import Key
 from pytest_k8sha.extension import (
     Fix,
     Judge,

@@ -14,7 +14,7 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.extension import is_being_deleted, labels_of, selects
 
 if TYPE_CHECKING:
-    from pytest_k8sha.experiments.backups.manifests.backup import Key
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.extension import Kind, Object
     from pytest_k8sha.systems.velero.policies import Policy, VolumeRule
 

@@ -13,10 +13,10 @@ from pytest_k8sha.checks.restore.controls import BACKUP
 from pytest_k8sha.core.commands import command
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.kubernetes.containers import volume_mounts
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.storage import claims_of
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.experiments.backups import helper_pod
-from pytest_k8sha.experiments.backups.manifests.backup import Key
 from pytest_k8sha.experiments.backups.volumes import file_digests
 from pytest_k8sha.extension import Cause, Impact, K8shaError, NotEvaluated, check, value_at
 from pytest_k8sha.systems.velero import expected

@@ -19,6 +19,7 @@ from pytest_k8sha.clusters.providers.twin.changeable import with_valid_data, wit
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS, DEFINITIONS
 from pytest_k8sha.core.errors import ApiError, KindNotServed
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.core.safety.redact import MASK
@@ -31,7 +32,6 @@ from pytest_k8sha.whatif.change.effects import (
     harmful,
     of_object,
 )
-from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client

@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, name_of
 from pytest_k8sha.core.kubernetes.storage import (
     claim_reference,
@@ -13,7 +14,6 @@ from pytest_k8sha.core.kubernetes.storage import (
     storage_class_of,
 )
 from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
-from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.model import PLATFORM, UNASSIGNED, ObjectRef
 from pytest_k8sha.models.network import port_ranges, unevaluated
@@ -25,7 +26,6 @@ from pytest_k8sha.models.network.policy import DIRECTIONS, Direction, Policy
 from pytest_k8sha.models.network.port_ranges import PortRange
 from pytest_k8sha.models.workloads.namespaces import is_system
 from pytest_k8sha.whatif.change.effects import harmful
-from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object

@@ -12,8 +12,8 @@ from pytest_k8sha.core.finding import Finding, ref_of
 from pytest_k8sha.core.model import Verdict
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.core.verdicts.judge import Judge
-    from pytest_k8sha.whatif.change.manifests import Key
 
 SERVED_ELSEWHERE = frozenset(
     {"MutatingWebhookConfiguration", "ValidatingWebhookConfiguration", "APIService"}

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.endpoints import serving_pods
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.ports import target_container
 from pytest_k8sha.whatif.change.effects import harmful
-from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object

@@ -4,52 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
 from pytest_k8sha.core.errors import FileProblem, FileProblems
 from pytest_k8sha.core.kubernetes import names
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import group_of
-from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.yaml_io import documents, encoding
 from pytest_k8sha.whatif.change.chart_output import Comments
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
-    from pytest_k8sha.core.fix import Change
     from pytest_k8sha.core.kubernetes.objects import Object
-
-
-class Key(NamedTuple):
-    """The identity of an object in all versions of its API."""
-
-    group: str
-    kind: str
-    namespace: str
-    name: str
-
-    @classmethod
-    def of(cls, obj: Object) -> Key:
-        metadata = obj["metadata"]
-        return cls(
-            group_of(obj), obj["kind"], metadata.get("namespace") or "", metadata.get("name") or ""
-        )
-
-    @classmethod
-    def of_change(cls, change: Change) -> Key:
-        return cls(
-            change.api_version.rpartition("/")[0], change.kind, change.namespace, change.name
-        )
-
-    @property
-    def ref(self) -> ObjectRef:
-        return ObjectRef(
-            self.kind, self.name, self.namespace, f"{self.group}/*" if self.group else "v1"
-        )
-
-    def __str__(self) -> str:
-        return f"{self.kind} {'/'.join(filter(None, (self.namespace, self.name)))}"
 
 
 def index(snapshot: ClusterSnapshot) -> dict[Key, Object]:

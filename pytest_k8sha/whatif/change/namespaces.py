@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import value_at
-from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.discovery import Kind
@@ -55,7 +56,7 @@ def _infer(keys: Collection[Key], live: Collection[Key]) -> str:
     if not incomplete:
         return ""
 
-    counts = Counter(key.namespace for key in live if key._replace(namespace="") in incomplete)
+    counts = Counter(key.namespace for key in live if replace(key, namespace="") in incomplete)
     best = {name for name, count in counts.items() if count == max(counts.values())}
     explicit = {key.namespace for key in keys} - {""}
     # Prefer a namespace that both has the objects and is named by other manifests.

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.twin.definitions import with_schemas
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.whatif import scenarios, sweep
@@ -23,7 +24,7 @@ from pytest_k8sha.whatif.change import (
 )
 from pytest_k8sha.whatif.change.applying import Applier
 from pytest_k8sha.whatif.change.effects import harmful
-from pytest_k8sha.whatif.change.manifests import Key, schema_groups
+from pytest_k8sha.whatif.change.manifests import schema_groups
 from pytest_k8sha.whatif.change.pruning import Pruning
 from pytest_k8sha.whatif.change.states import Rehearsal, State
 

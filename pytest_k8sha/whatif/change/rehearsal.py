@@ -13,6 +13,7 @@ from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.clusters.providers.twin import changeable, definitions, policies, provider, reader
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.models.network.rules import Rules
@@ -22,7 +23,7 @@ from pytest_k8sha.whatif.bare_copy import UsedCopy
 from pytest_k8sha.whatif.change import manifests, pruning, recreation, scaling, settling
 from pytest_k8sha.whatif.change.applying import DATA, Applier, redacted
 from pytest_k8sha.whatif.change.effects import harmful
-from pytest_k8sha.whatif.change.manifests import Key, index
+from pytest_k8sha.whatif.change.manifests import index
 from pytest_k8sha.whatif.change.namespaces import Namespaces
 from pytest_k8sha.whatif.change.releases import Rendering, Upgrade
 from pytest_k8sha.whatif.change.states import Rehearsal, State

@@ -20,8 +20,8 @@ from pytest_k8sha.whatif.change.chart_output import Origin, origin_of
 from pytest_k8sha.whatif.change.effects import harmful
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.whatif.change.manifests import Key
     from pytest_k8sha.whatif.change.namespaces import Namespaces
 
 _CRD = "CustomResourceDefinition"

@@ -8,6 +8,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding, Subject
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of, template_of
 from pytest_k8sha.core.kubernetes.rollouts import is_manual
@@ -19,7 +20,6 @@ from pytest_k8sha.whatif import unschedulable
 from pytest_k8sha.whatif.change import settling
 from pytest_k8sha.whatif.change.effects import harmful
 from pytest_k8sha.whatif.change.generated_objects import may_generate
-from pytest_k8sha.whatif.change.manifests import Key
 from pytest_k8sha.whatif.findings import REMEDIES
 from pytest_k8sha.whatif.replicas import Replica, accepts
 

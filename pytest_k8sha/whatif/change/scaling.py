@@ -10,9 +10,9 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.autoscalers import min_replicas, scale_target
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.whatif.change.effects import harmful
-from pytest_k8sha.whatif.change.manifests import Key
 from pytest_k8sha.whatif.change.releases import Upgrade, release_of
 
 if TYPE_CHECKING:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.kubernetes.conditions import condition, is_observed, is_ready
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
@@ -16,7 +17,6 @@ from pytest_k8sha.core.kubernetes.rollouts import is_settled, replica_counts
 from pytest_k8sha.core.wait import report_wait
 from pytest_k8sha.models.workloads.workload import KINDS
 from pytest_k8sha.whatif.change import binding
-from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client

@@ -12,11 +12,12 @@ from pytest_k8sha.core.finding import Finding, Subject
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.whatif import unread_resources
-from pytest_k8sha.whatif.change.manifests import Key, index
+from pytest_k8sha.whatif.change.manifests import index
 from pytest_k8sha.whatif.replicas import Replica, Source
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.models.network.rules import Rules
     from pytest_k8sha.whatif.bare_copy import UsedCopy

@@ -7,7 +7,6 @@ from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.availability.networking import ingresses
 from pytest_k8sha.clusters.dependencies.routes import GATEWAY_API, ROUTE_KINDS
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.finding import Finding
@@ -17,6 +16,7 @@ from pytest_k8sha.core.kubernetes.ports import target_container, target_of, targ
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import listed
+from pytest_k8sha.models.routes import ingress_classes
 from pytest_k8sha.whatif.standby.route_matches import RouteMatch, is_routed, matches_of
 
 if TYPE_CHECKING:
@@ -295,4 +295,4 @@ def _parents(route: Object) -> Iterator[str]:
 
 def _class_of(cluster: ClusterView, ingress: Object) -> Object | None:
     classes = cluster.inventory.objects("networking.k8s.io", "IngressClass")
-    return ingresses.class_of(ingress, {name_of(obj): obj for obj in classes})
+    return ingress_classes.class_of(ingress, {name_of(obj): obj for obj in classes})

@@ -23,6 +23,7 @@ from pytest_k8sha.core.errors import (
     TransportError,
     UsageError,
 )
+from pytest_k8sha.core.kubernetes.health_checks import parse_health
 from pytest_k8sha.core.kubernetes.taints import seconds_until_eviction
 from pytest_k8sha.core.model import Impact, Run, Verdict
 from pytest_k8sha.core.runtime.processes import ProcessId
@@ -266,7 +267,7 @@ class TestApiServerHealth:
     def test_an_excluded_readiness_check_is_parsed(self, ha_cluster):
         response = ha_cluster.client.get("/readyz", verbose="true", exclude="etcd")
 
-        health = control_plane.parse_health(response, ok=True)
+        health = parse_health(response, ok=True)
 
         assert health.excluded == ("etcd",)
         assert not health.failed

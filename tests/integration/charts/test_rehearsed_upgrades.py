@@ -7,11 +7,11 @@ from dataclasses import dataclass, field
 import pytest
 import yaml
 
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
 from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.results import load
-from pytest_k8sha.whatif.change.manifests import Key
 from tests.integration.helpers.federation_rig import obj, open_crd
 from tests.integration.systems.test_helm_fixes import find_helm, home  # noqa: F401
 

@@ -11,13 +11,13 @@ import pytest
 import yaml
 
 from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, name_of, value_at
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.results import load
 from pytest_k8sha.results.model import Result
-from pytest_k8sha.whatif.change.manifests import Key
 from tests.integration.gitops.helpers.rig import ARGO, TIMEOUT, ArgoCD, Flux, Tool, installed
 from tests.integration.helpers.federation_rig import obj, open_crd
 from tests.third_party import program

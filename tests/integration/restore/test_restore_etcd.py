@@ -22,13 +22,14 @@ from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.provisioner import ClusterProvisioner
 from pytest_k8sha.clusters.run import RunFolder
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety import journal
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.experiments.backups.manifests.backup import Backup, Key
+from pytest_k8sha.experiments.backups.manifests.backup import Backup
 from pytest_k8sha.experiments.backups.manifests.restore import restore
 from pytest_k8sha.experiments.backups.plan import EtcdPlan
 from pytest_k8sha.experiments.probes.cluster_health import canary

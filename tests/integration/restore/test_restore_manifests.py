@@ -17,13 +17,14 @@ from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.restore import manifests as manifest_checks
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.model import Run, Verdict
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.redact import Redactor
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.backups.manifests import backup, restore
-from pytest_k8sha.experiments.backups.manifests.backup import Backup, Key
+from pytest_k8sha.experiments.backups.manifests.backup import Backup
 from tests.conftest import kept
 
 ROOT = Path(__file__).parents[3]

@@ -14,9 +14,9 @@ from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.catalogue.system_checks import checks_by_id
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, TransportError
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
-from pytest_k8sha.experiments.backups.manifests.backup import Key
 from pytest_k8sha.experiments.federation.engines import ClusterOverride, known
 from pytest_k8sha.experiments.federation.hub import HubEngine, Placement
 from pytest_k8sha.experiments.federation.plan import Plan

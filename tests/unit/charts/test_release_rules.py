@@ -13,6 +13,7 @@ from pytest_k8sha.charts.history import History
 from pytest_k8sha.charts.rendering import Document, Rendering, split
 from pytest_k8sha.charts.steps import ReleaseStep, StepName
 from pytest_k8sha.clusters.kube.discovery import Kind
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.systems.helm.releases import simulation
@@ -21,7 +22,6 @@ from pytest_k8sha.systems.helm.releases.masking import ValueMask
 from pytest_k8sha.systems.helm.releases.objects import State
 from pytest_k8sha.systems.helm.releases.runner import Operation
 from pytest_k8sha.systems.helm.releases.writes import Write
-from pytest_k8sha.whatif.change.manifests import Key
 
 FAILED = [Verdict.FAILED]
 SKIPPED = [Verdict.NOT_EVALUATED]

@@ -10,10 +10,10 @@ from pytest_k8sha.charts.real_pods import service_requests
 from pytest_k8sha.charts.real_pods.request_failures import Rollout
 from pytest_k8sha.charts.real_pods.timeline import PodTimes
 from pytest_k8sha.charts.steps import ReleaseStep, StepName
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.systems.helm.releases.objects import State
 from pytest_k8sha.systems.helm.releases.runner import Operation
-from pytest_k8sha.whatif.change.manifests import Key
 
 PROBE = {"readinessProbe": {"httpGet": {"port": 8080, "path": "/ready", "scheme": "HTTP"}}}
 HOOK = {"lifecycle": {"preStop": {"sleep": {"seconds": 5}}}}

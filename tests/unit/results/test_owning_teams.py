@@ -9,9 +9,10 @@ import pytest
 from pytest_k8sha.checks.failover import monitoring
 from pytest_k8sha.checks.restore import manifests
 from pytest_k8sha.core.finding import Subject
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.verdicts.judge import Judge
-from pytest_k8sha.experiments.backups.manifests.backup import Backup, Key
+from pytest_k8sha.experiments.backups.manifests.backup import Backup
 from pytest_k8sha.results.ownership.teams import select
 from pytest_k8sha.results.problems import problems
 from pytest_k8sha.systems.cilium import cluster_mesh

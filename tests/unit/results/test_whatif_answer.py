@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import pytest
 from rich.cells import chop_cells
 
 from pytest_k8sha.core.finding import Finding, Subject
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.results import as_json
@@ -18,7 +20,6 @@ from pytest_k8sha.results.rehearsals.answer import answers
 from pytest_k8sha.results.rehearsals.heat_map import Grid, State
 from pytest_k8sha.results.terminal import Overview
 from pytest_k8sha.whatif.change import effects
-from pytest_k8sha.whatif.change.manifests import Key
 from pytest_k8sha.whatif.outcomes import Blocker, Cause, Scenario, ScenarioOutcome, WorkloadEffect
 from tests import rewording
 from tests.unit.results.test_findings import model_of
@@ -213,7 +214,7 @@ def test_any_value_in_a_table_stays_text_and_is_no_pass(value: object) -> None:
 
 def test_the_changed_fields_are_shown_as_text_and_only_to_their_team() -> None:
     web = Key("apps", "Deployment", "shop", "web")
-    other = web._replace(namespace="logs")
+    other = replace(web, namespace="logs")
     judge = Judge()
     effects.report(judge, [Finding.passed(key, "it is changed") for key in (web, other)], "")
     effects.report_fields(judge, {web: ["image: a:1 -> <b>a:2"]})

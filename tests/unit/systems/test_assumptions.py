@@ -11,10 +11,10 @@ from typing import Any
 import pytest
 
 from ci.generators import systems
-from pytest_k8sha.checks.availability.networking import ingresses
 from pytest_k8sha.checks.availability.workloads.pod_specs import container_shutdown
 from pytest_k8sha.experiments.faults.chaos_mesh import install
 from pytest_k8sha.experiments.probes.cluster_health import control_plane, managed_control_plane
+from pytest_k8sha.models.routes import ingress_classes
 from pytest_k8sha.models.workloads.inventory import is_judged
 from pytest_k8sha.models.workloads.namespaces import is_system
 from pytest_k8sha.systems.csi_snapshots import snapshots
@@ -159,7 +159,7 @@ def test_ingress_controllers_are_found_by_their_files(system: str) -> None:
     controller = SYSTEMS[system]["controller"]
     (labels,) = (
         known.service_labels
-        for known in ingresses.INGRESS_CONTROLLERS
+        for known in ingress_classes.INGRESS_CONTROLLERS
         if known.controller == controller
     )
     if "chart" in SYSTEMS[system].assumed:

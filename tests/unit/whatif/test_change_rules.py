@@ -9,6 +9,7 @@ import pytest
 from pytest_k8sha.clusters.kube.discovery import Kind
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 from pytest_k8sha.core.errors import FileProblems, Inconclusive
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.models.network import policy
 from pytest_k8sha.models.network.rules import Rules
 from pytest_k8sha.whatif.change import (
@@ -22,7 +23,6 @@ from pytest_k8sha.whatif.change import (
     recreation,
     rollouts,
 )
-from pytest_k8sha.whatif.change.manifests import Key
 from pytest_k8sha.whatif.change.namespaces import Namespaces
 from pytest_k8sha.whatif.change.states import Rehearsal, State
 

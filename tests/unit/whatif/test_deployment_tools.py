@@ -11,9 +11,9 @@ from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.clusters.providers.twin.redaction import redact
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.whatif.change import pruning, recreation
 from pytest_k8sha.whatif.change.applying import Applier
-from pytest_k8sha.whatif.change.manifests import Key
 from tests.unit.whatif.test_change_rules import FLUX, SYNC, keyed, obj
 
 HOOK, HELM_HOOK = "argocd.argoproj.io/hook", {"helm.sh/hook": "pre-install"}

@@ -6,12 +6,12 @@ import pytest
 
 from pytest_k8sha.clusters.providers.twin.redaction import redact
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.models.network.rules import Rules
 from pytest_k8sha.whatif import bare_copy, drains, findings, unjudged_pods, unschedulable
 from pytest_k8sha.whatif.change import pruning, rollouts
-from pytest_k8sha.whatif.change.manifests import Key
 from pytest_k8sha.whatif.change.states import Rehearsal, State
 from pytest_k8sha.whatif.outcomes import FENCING, Scenario, ScenarioOutcome, WorkloadEffect
 from pytest_k8sha.whatif.replicas import Source

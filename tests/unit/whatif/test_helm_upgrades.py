@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 import yaml
 
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.whatif.change import manifests, pruning, scaling
 from pytest_k8sha.whatif.change.chart_output import Origin, origin_of
-from pytest_k8sha.whatif.change.manifests import Key
 from pytest_k8sha.whatif.change.releases import Rendering, Upgrade
 from tests.unit.whatif.test_change_rules import keyed, obj
 

@@ -15,6 +15,7 @@ from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import Inconclusive, RequestError, WaitTimeout
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.kubernetes.flags import boolean_flag, command_line
+from pytest_k8sha.core.kubernetes.leases import age
 from pytest_k8sha.core.kubernetes.owners import is_mirror_pod
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually, wait_at_most
@@ -236,8 +237,7 @@ def renewed_leases(cluster: Cluster) -> tuple[dict[str, dict[str, Any] | None], 
             lease for lease in leases.values() if lease and lease["spec"].get("holderIdentity")
         ]
         return all(
-            (control_plane.age(lease, now) or 0.0)
-            <= int(lease["spec"].get("leaseDurationSeconds") or 0)
+            (age(lease, now) or 0.0) <= int(lease["spec"].get("leaseDurationSeconds") or 0)
             for lease in leading
         )
 

@@ -15,11 +15,6 @@ from functools import cache
 from typing import TYPE_CHECKING, Protocol
 
 from pytest_k8sha.checks.availability.control_plane.certificates import lasting
-from pytest_k8sha.checks.availability.networking.ingresses import (
-    INGRESS_CONTROLLERS,
-    classes,
-    controller_of,
-)
 from pytest_k8sha.clusters.kube.transport import tls_handshake
 from pytest_k8sha.clusters.kube.transport.tls_handshake import Certificate
 from pytest_k8sha.clusters.providers.base import Listener
@@ -35,6 +30,7 @@ from pytest_k8sha.core.network import api_only
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.experiments.probes.cluster_health import control_plane
+from pytest_k8sha.models.routes.ingress_classes import INGRESS_CONTROLLERS, classes, controller_of
 from pytest_k8sha.models.routes.route_apis import ROUTE_APIS
 from pytest_k8sha.models.workloads import partial_inventory
 from pytest_k8sha.models.workloads.model import subject

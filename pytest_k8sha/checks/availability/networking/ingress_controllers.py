@@ -15,12 +15,6 @@ from pytest_k8sha.checks.availability.disruptions.replica_loss import (
     ServiceProbe,
     lose_replicas,
 )
-from pytest_k8sha.checks.availability.networking.ingresses import (
-    SERVICE,
-    chart_labels,
-    class_of,
-    classes,
-)
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, labels_of, value_at
@@ -30,6 +24,7 @@ from pytest_k8sha.experiments.probes.node_ports import address_of
 from pytest_k8sha.experiments.probes.node_tunnel import with_route
 from pytest_k8sha.experiments.probes.target import Target
 from pytest_k8sha.models.routes import route_apis
+from pytest_k8sha.models.routes.ingress_classes import SERVICE, chart_labels, class_of, classes
 from pytest_k8sha.models.routes.service_frontends import PATH
 from pytest_k8sha.models.workloads.model import Inventory, subject
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.availability.networking import ingresses, watched_namespaces
+from pytest_k8sha.checks.availability.networking import watched_namespaces
 from pytest_k8sha.clusters.dependencies.controllers import Controllers
 from pytest_k8sha.clusters.dependencies.routes import route_references
 from pytest_k8sha.core.errors import ApiError
@@ -31,6 +31,7 @@ from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.rollouts import replica_counts
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.models.routes import ingress_classes
 from pytest_k8sha.models.routes.route_apis import UNCONFIRMED
 from pytest_k8sha.models.workloads.workload import KINDS
 
@@ -40,9 +41,9 @@ if TYPE_CHECKING:
 CODE = "no-ingress-controller"
 
 _EXTERNAL = "external"
-"""The value of the annotation `ingresses.SERVICE` for a controller that runs outside the cluster."""
+"""The value of the annotation `ingress_classes.SERVICE` for a controller that runs outside the cluster."""
 _NAME_IT = (
-    f"name the controller's Service in the annotation {ingresses.SERVICE} of the class or of this object, as "
+    f"name the controller's Service in the annotation {ingress_classes.SERVICE} of the class or of this object, as "
     f"NAMESPACE/NAME, or as {_EXTERNAL} if it runs outside the cluster"
 )
 _GUEST_NODE = "vcluster.loft.sh/fake-node"
@@ -114,10 +115,10 @@ class RouteControllers:
 
     def of_ingresses(self, selected: Iterable[Object]) -> Iterator[ServedObject]:
         classes = {name_of(obj): obj for obj in self._objects("networking.k8s.io", "IngressClass")}
-        controllers = ingresses.Controllers(classes).names
+        controllers = ingress_classes.Controllers(classes).names
         for ingress in selected:
-            class_object = ingresses.class_of(ingress, classes)
-            controller = ingresses.controller_of(ingress, classes)
+            class_object = ingress_classes.class_of(ingress, classes)
+            controller = ingress_classes.controller_of(ingress, classes)
             named = ingress["spec"].get("ingressClassName", "")
             # Some controllers serve the class that a flag names, without an IngressClass.
             is_missing = named and not class_object and not self._is_in_settings(named)
@@ -127,7 +128,7 @@ class RouteControllers:
                 class_object=class_object,
                 controller=controller,
                 other_controllers=frozenset(controllers - {controller}),
-                labels=ingresses.chart_labels(controller),
+                labels=ingress_classes.chart_labels(controller),
                 sign_of_absence=f"its IngressClass {named} does not exist" if is_missing else "",
             )
 
@@ -309,7 +310,7 @@ class RouteControllers:
 
 def _declared_service(served: ServedObject) -> str:
     annotations = annotations_of(served.class_object or {}) | annotations_of(served.obj)
-    return annotations.get(ingresses.SERVICE, "")
+    return annotations.get(ingress_classes.SERVICE, "")
 
 
 def _release_labels(class_object: Object) -> dict[str, str]:

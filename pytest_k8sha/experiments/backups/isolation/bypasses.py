@@ -11,8 +11,8 @@ from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.pod_templates import built_in_template, pod_spec_of
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.experiments.backups.manifests.backup import Key
 
 _SECONDARY_NETWORKS = "k8s.v1.cni.cncf.io/networks"
 _PRIVATE_SOURCES = frozenset(

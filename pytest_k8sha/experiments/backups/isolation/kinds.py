@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.kubernetes.objects import annotations_of, value_at
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.experiments.backups.manifests.backup import Key
 
 NETWORK_POLICY = "NetworkPolicy.networking.k8s.io"
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.cleanup import undo, undo_names
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError, WaitTimeout
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.model import LABEL_RUN, ObjectRef
@@ -20,7 +21,6 @@ from pytest_k8sha.experiments.backups.isolation import (
     policies,
     startup_delay,
 )
-from pytest_k8sha.experiments.backups.manifests.backup import Key
 from pytest_k8sha.experiments.connections.probing import probe_pods
 from pytest_k8sha.models.network.endpoints import Namespace
 from pytest_k8sha.models.network.policy import API_VERSION

@@ -18,8 +18,8 @@ from pytest_k8sha.experiments.backups.manifests import tokens
 from pytest_k8sha.experiments.backups.outcome.state import CLAIM, VOLUME, volume_key
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.experiments.backups.manifests.backup import Key
 
 _NEVER = {"name": "k8sha.dev/test-restore", "expression": "false"}
 

@@ -27,9 +27,9 @@ from pytest_k8sha.core.errors import (
     UsageError,
 )
 from pytest_k8sha.core.kubernetes.conditions import condition
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, value_at
 from pytest_k8sha.core.kubernetes.owners import controller
-from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.experiments.backups.manifests import archive, tokens
 from pytest_k8sha.experiments.probes.cluster_health import control_plane
@@ -57,41 +57,6 @@ _BUILT_IN_FIELDS = {
 }
 """The fields that a restore reads before an API server has validated them."""
 _WORDS = {str: "text", dict: "mapping", list: "list", int: "number"}
-
-
-@dataclass(frozen=True, order=True)
-class Key:
-    """Identifies an object, regardless of its API version."""
-
-    group: str
-    kind: str
-    namespace: str
-    name: str
-    api_version: str = field(default="v1", compare=False, repr=False)
-
-    @classmethod
-    def of(cls, obj: Mapping[str, Any]) -> Key:
-        ref = ObjectRef.of(dict(obj))
-        return cls(group_of(ref.api_version), ref.kind, ref.namespace, ref.name, ref.api_version)
-
-    @property
-    def ref(self) -> ObjectRef:
-        return ObjectRef(self.kind, self.name, self.namespace, self.api_version)
-
-    @property
-    def qualified(self) -> str:
-        """The kind with its group, where it has one: ``Deployment.apps``."""
-        return f"{self.kind}.{self.group}" if self.group else self.kind
-
-    @property
-    def place(self) -> str:
-        """The name, with its namespace if it has one: ``shop/web``."""
-        if not self.namespace:
-            return self.name
-        return f"{self.namespace}/{self.name}"
-
-    def __str__(self) -> str:
-        return f"{self.kind} {self.place}"
 
 
 class Origin(BaseModel):

@@ -12,9 +12,9 @@ from pytest_k8sha.clusters.kube import normalize
 from pytest_k8sha.core.text import listed
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
-    from pytest_k8sha.experiments.backups.manifests.backup import Key
 
 
 class Class(StrEnum):

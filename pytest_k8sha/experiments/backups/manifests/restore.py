@@ -30,10 +30,11 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.backups.isolation import kinds
 from pytest_k8sha.experiments.backups.manifests import tokens
 from pytest_k8sha.experiments.backups.manifests.adaptation import AdaptedObjects, adapt
-from pytest_k8sha.experiments.backups.manifests.backup import AT_ONCE, Backup, Key, inventory
+from pytest_k8sha.experiments.backups.manifests.backup import AT_ONCE, Backup, inventory
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.backups.isolation.namespaces import RestoreIsolation
 

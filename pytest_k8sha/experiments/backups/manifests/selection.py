@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.pod_templates import template_of
-from pytest_k8sha.experiments.backups.manifests.backup import Key
 from pytest_k8sha.experiments.backups.outcome import state
 
 if TYPE_CHECKING:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.experiments.backups.namespaces.built_in_copy import BuiltInCopy
 from pytest_k8sha.experiments.backups.namespaces.content import NamespaceContent
+from pytest_k8sha.experiments.backups.namespaces.method import NamespaceBackupTool
 from pytest_k8sha.models.backups.tools import BACKUP_TOOLS
 
 if TYPE_CHECKING:
@@ -35,7 +36,7 @@ def back_up(
 
 def choose_method(cluster: ConnectedCluster, name: str) -> type[SavedNamespace]:
     """Returns the named method, or else that of the cluster's backup tool, or else the built-in copy."""
-    methods = [tool.namespace_backup for tool in BACKUP_TOOLS if tool.namespace_backup]
+    methods = [tool.method for tool in BACKUP_TOOLS if isinstance(tool, NamespaceBackupTool)]
     methods.append(BuiltInCopy)
     if not name:
         return next(method for method in methods if method.is_installed(cluster))

@@ -34,8 +34,8 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.clock import Deadline
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.experiments.backups.manifests.backup import Key
     from pytest_k8sha.experiments.backups.namespaces.content import NamespaceContent
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks

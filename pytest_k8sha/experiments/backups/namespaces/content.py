@@ -14,12 +14,13 @@ from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.storage import claim_names
 from pytest_k8sha.core.model import LABEL_RUN
 from pytest_k8sha.experiments.backups.manifests.adaptation import adapt
-from pytest_k8sha.experiments.backups.manifests.backup import Key, inventory
+from pytest_k8sha.experiments.backups.manifests.backup import inventory
 from pytest_k8sha.experiments.backups.manifests.restore import is_restorable
 from pytest_k8sha.experiments.backups.outcome.state import CLAIM
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.core.kubernetes.objects import Object
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks

@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.cleanup import volume_cleanup
 from pytest_k8sha.clusters.kube import normalize
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.core.wait import await_no_problem, eventually
-from pytest_k8sha.experiments.backups.manifests.backup import Key
 from pytest_k8sha.experiments.backups.manifests.restore import is_restorable
 from pytest_k8sha.experiments.backups.namespaces.content import list_objects
 from pytest_k8sha.experiments.backups.namespaces.objects import apply_all

@@ -8,14 +8,15 @@ from typing import TYPE_CHECKING, ClassVar
 
 from pytest_k8sha.core.errors import ImpactRefused, K8shaError
 from pytest_k8sha.core.model import Impact, nonce
+from pytest_k8sha.models.backups.tools import BackupTool
 
 if TYPE_CHECKING:
     from contextlib import ExitStack
 
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.clock import Deadline
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.experiments.backups.isolation.namespaces import RestoreIsolation
-    from pytest_k8sha.experiments.backups.manifests.backup import Key
     from pytest_k8sha.experiments.backups.namespaces.content import NamespaceContent
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
@@ -105,3 +106,10 @@ class SavedNamespace(ABC):
             f"a {verb} {cause} has the impact {impact}, but the impact ceiling of {cluster.name} is {cluster.ceiling}",
             remedy=f'raise its ceiling, or skip the test on it with the marker k8sha_impact("{impact}")',
         )
+
+
+@dataclass(frozen=True, kw_only=True)
+class NamespaceBackupTool(BackupTool):
+    """A backup tool that also implements `Cluster.backup`, on the clusters that have it."""
+
+    method: type[SavedNamespace]

@@ -26,9 +26,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.clock import Deadline
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.backups.isolation.namespaces import RestoreIsolation
-    from pytest_k8sha.experiments.backups.manifests.backup import Key
     from pytest_k8sha.experiments.backups.namespaces.content import NamespaceContent
     from pytest_k8sha.experiments.backups.namespaces.method import SavedNamespace
 

@@ -12,8 +12,8 @@ from pytest_k8sha.core.verdicts import denial
 from pytest_k8sha.models.restarts.admission import reads_user
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.experiments.backups.manifests.backup import Key
 
 _METADATA = frozenset(
     {"name", "generateName", "namespace", "labels", "annotations", "ownerReferences"}

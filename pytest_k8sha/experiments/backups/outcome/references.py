@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.dependencies.routes import GATEWAY_API, ROUTE_KINDS, ingress_references
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
-from pytest_k8sha.experiments.backups.manifests.backup import Key
 from pytest_k8sha.experiments.backups.outcome.state import CLAIM
 from pytest_k8sha.models.workloads.pod_references import Reference, references
 

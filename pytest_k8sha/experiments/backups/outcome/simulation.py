@@ -18,6 +18,7 @@ from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes import pod_resources
 from pytest_k8sha.core.kubernetes.conditions import condition
 from pytest_k8sha.core.kubernetes.node_affinity import NODE_NAME
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
 from pytest_k8sha.core.kubernetes.pod_templates import template_of
 from pytest_k8sha.core.kubernetes.storage import (
@@ -27,7 +28,6 @@ from pytest_k8sha.core.kubernetes.storage import (
 )
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.experiments.backups.manifests.backup import Key
 from pytest_k8sha.experiments.backups.outcome.node_labels import required_labels
 from pytest_k8sha.experiments.backups.outcome.state import (
     CLAIM,

@@ -6,11 +6,11 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.kubernetes.storage import claims_of, storage_class_of
-from pytest_k8sha.experiments.backups.manifests.backup import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster

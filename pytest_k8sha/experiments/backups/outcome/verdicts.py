@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.conditions import condition, is_condition_true, is_ready
 from pytest_k8sha.core.kubernetes.endpoints import ready_endpoints, service_selects, slices_of
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_status import waiting_reason
 from pytest_k8sha.core.kubernetes.pod_templates import template_of
@@ -16,7 +17,6 @@ from pytest_k8sha.core.kubernetes.ports import target_container, target_of
 from pytest_k8sha.core.kubernetes.rollouts import replica_counts
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.experiments.backups.manifests.backup import Key
 from pytest_k8sha.experiments.backups.outcome import simulation
 from pytest_k8sha.experiments.backups.outcome.node_labels import required_labels
 from pytest_k8sha.experiments.backups.outcome.state import (

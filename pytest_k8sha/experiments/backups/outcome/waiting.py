@@ -22,8 +22,8 @@ from pytest_k8sha.experiments.backups.outcome.verdicts import (
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.experiments.backups.manifests.backup import Key
 
 _BLOCKED_TIMEOUT = 30.0
 """Seconds without progress after which a known obstacle counts. The scheduler and the binder retry within that time."""

@@ -11,11 +11,12 @@ from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, TransportError, UsageError
 from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.leases import age
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.wait import await_no_problem, eventually, parallel_map
 from pytest_k8sha.experiments.faults.lock import ClusterLock
-from pytest_k8sha.experiments.probes.cluster_health.control_plane import age, server_time
+from pytest_k8sha.experiments.probes.cluster_health.control_plane import server_time
 from pytest_k8sha.experiments.probes.fault_events import FaultEvent, announced
 
 if TYPE_CHECKING:

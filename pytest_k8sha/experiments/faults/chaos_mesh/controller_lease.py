@@ -11,10 +11,11 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import ApiError, NotEvaluated
+from pytest_k8sha.core.kubernetes.leases import age
 from pytest_k8sha.core.kubernetes.pod_status import container_states
 from pytest_k8sha.core.kubernetes.timestamps import parse_timestamp
 from pytest_k8sha.experiments.faults.chaos_mesh import install
-from pytest_k8sha.experiments.probes.cluster_health.control_plane import age, server_time
+from pytest_k8sha.experiments.probes.cluster_health.control_plane import server_time
 
 if TYPE_CHECKING:
     from datetime import datetime

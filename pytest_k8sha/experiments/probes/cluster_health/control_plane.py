@@ -6,9 +6,8 @@ the administrator's credentials, because the stable address reaches only one at 
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import apiservers
@@ -17,6 +16,8 @@ from pytest_k8sha.core import clock as _clock
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, RequestError, TransportError
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.health_checks import Health, parse_health
+from pytest_k8sha.core.kubernetes.leases import age
 from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
@@ -59,8 +60,6 @@ ESSENTIAL: Mapping[str, frozenset[str]] = {
 }
 """The health checks that each path must include for its result to be meaningful."""
 
-_LINE = re.compile(r"^\[(?P<sign>[+-])\](?P<name>\S+) (?P<said>.*)$", re.MULTILINE)
-"""Matches the line of one health check, such as ``[+]ping ok`` or ``[-]etcd failed: reason withheld``."""
 _TIMEOUT = 10.0
 _READY_TIMEOUT = 2.0
 _API_SERVERS = ObjectRef.for_name("kube-apiserver")
@@ -80,36 +79,6 @@ class Endpoint:
 
     def __str__(self) -> str:
         return f"API server {self.address}:{self.port}"
-
-
-@dataclass(frozen=True)
-class Health:
-    """The response of ``/readyz?verbose`` or ``/livez?verbose``.
-
-    ``said`` has the text of each health check by its name, such as ``{"etcd": "ok"}``. ``failed`` and ``excluded``
-    are names of checks, and ``text`` is the whole response.
-    """
-
-    ok: bool
-    said: Mapping[str, str] = field(default_factory=dict)
-    failed: tuple[str, ...] = ()
-    excluded: tuple[str, ...] = ()
-    text: str = ""
-
-
-def parse_health(text: str, *, ok: bool) -> Health:
-    """Parses the checks, one per line as in ``[+]etcd ok`` (``healthz.handleRootHealth`` of k8s.io/apiserver)."""
-    results = {}
-    failed = []
-    excluded = []
-    for line in _LINE.finditer(text):
-        results[line["name"]] = line["said"]
-        if line["sign"] == "-":
-            failed.append(line["name"])
-        elif line["said"].startswith("excluded"):
-            excluded.append(line["name"])
-
-    return Health(ok, results, tuple(failed), tuple(excluded), text)
 
 
 def endpoints(cluster: ConnectedCluster) -> list[Endpoint]:
@@ -349,14 +318,6 @@ def clock(cluster: ConnectedCluster) -> Interval:
     """Returns the API server's time as an interval, because it reports only whole seconds."""
     now = server_time(cluster)
     return Interval(now, now + 1)
-
-
-def age(lease: Mapping[str, Any], now: float) -> float | None:
-    """Returns the seconds since the last renewal, or None. Never negative, though ``now`` is rounded to seconds."""
-    renewed = (lease.get("spec") or {}).get("renewTime")
-    if not renewed:
-        return None
-    return max(0.0, now - seconds_of(renewed))
 
 
 def ahead(lease: Mapping[str, Any], now: float) -> str:

@@ -7,11 +7,11 @@ from typing import Any
 
 from pytest_k8sha.core.commands import command
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.leases import age
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.experiments.probes.cluster_health.control_plane import (
     LEASE_SECONDS,
     OPENSHIFT,
-    age,
     ahead,
 )
 

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.add_ons import ManagedService
 from pytest_k8sha.core.errors import RequestError
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.leases import age
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.experiments.probes.cluster_health import control_plane
@@ -75,7 +76,7 @@ def judge_identities(
     fresh = [lease for lease in leases if control_plane.is_fresh(lease, now)]
     for lease in fresh:
         name = lease["metadata"]["name"]
-        seconds = control_plane.age(lease, now)
+        seconds = age(lease, now)
         ref = ObjectRef("Lease", name, "kube-system", "coordination.k8s.io/v1")
         yield Finding.passed(f"Lease {name}", f"renewed {seconds:.0f} s ago", about=ref)
 

@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from functools import cache
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.availability.networking import ingresses
 from pytest_k8sha.clusters.dependencies.controllers import Controllers
 from pytest_k8sha.clusters.dependencies.graph import parts_of
 from pytest_k8sha.clusters.dependencies.routes import GATEWAY_API, ROUTE_KINDS, route_edges
@@ -19,6 +18,7 @@ from pytest_k8sha.core.kubernetes.containers import all_containers, long_running
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.models.network.calls.network import Endpoint
+from pytest_k8sha.models.routes import ingress_classes
 from pytest_k8sha.models.routes.unresolved_addresses import place_of
 
 if TYPE_CHECKING:
@@ -145,10 +145,10 @@ class _ControllerPods:
             pods += self._network.backends(service)
         if pods or route["kind"] != "Ingress":
             return pods
-        return self._of_controller(ingresses.controller_of(route, self._classes))
+        return self._of_controller(ingress_classes.controller_of(route, self._classes))
 
     def _by_chart_labels(self, controller: str) -> list[Pod]:
-        for known in ingresses.INGRESS_CONTROLLERS:
+        for known in ingress_classes.INGRESS_CONTROLLERS:
             if known.service_labels and controller.startswith(known.controller):
                 labels = dict(label.split("=") for label in known.service_labels.split(","))
                 return self._network.select_anywhere(labels)

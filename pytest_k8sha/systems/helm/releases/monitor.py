@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.verbs.conditions import readiness
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
 from pytest_k8sha.core.kubernetes.rollouts import is_on_delete, is_settled
 from pytest_k8sha.core.wait import report_wait
 from pytest_k8sha.systems.helm.releases import simulation
 from pytest_k8sha.systems.helm.releases.objects import WORKLOADS, ReleaseObjects
 from pytest_k8sha.systems.helm.releases.pod_failures import PodFailure, diagnose
-from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster

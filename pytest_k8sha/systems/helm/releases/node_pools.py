@@ -19,10 +19,10 @@ from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.systems.helm.releases.objects import ReleaseObjects
     from pytest_k8sha.systems.helm.releases.writes import Write
-    from pytest_k8sha.whatif.change.manifests import Key
 
 _READY_TIMEOUT = 30.0
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.resources import Resource
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import (
     Object,
     annotations_of,
@@ -20,7 +21,6 @@ from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.core.wait import await_no_problem
 from pytest_k8sha.systems.helm.releases import simulation
-from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.verbs import failures
 from pytest_k8sha.core.kubernetes.conditions import condition, is_condition_true
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.systems.helm.releases import simulation
 from pytest_k8sha.systems.helm.releases.objects import pods_of
-from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster

@@ -26,10 +26,10 @@ from pytest_k8sha.systems.helm.releases.writes import Write, WriteRecorder
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.systems.helm.releases.configuration import Configuration
     from pytest_k8sha.systems.helm.releases.masking import ValueMask
     from pytest_k8sha.systems.helm.releases.pod_failures import PodFailure
-    from pytest_k8sha.whatif.change.manifests import Key
 
 _INTERVAL = 0.3
 _GRACE = 5.0

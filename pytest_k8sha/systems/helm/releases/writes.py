@@ -12,11 +12,11 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import ApiError, ImpactRefused, TransportError
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.model import LABEL_RUN
 from pytest_k8sha.core.safety.guard import READING, Target, is_dry
 from pytest_k8sha.systems.helm.releases import simulation
-from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     import urllib3

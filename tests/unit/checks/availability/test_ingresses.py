@@ -9,11 +9,12 @@ import pytest
 
 from ci.generators import systems
 from pytest_k8sha.checks.availability.networking import ingresses
-from pytest_k8sha.checks.availability.networking.ingresses import Controllers
 from pytest_k8sha.core.errors import ApiError, NotEvaluated
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.default_classes import DEFAULT_INGRESS_CLASS
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.models.routes import ingress_classes
+from pytest_k8sha.models.routes.ingress_classes import Controllers
 from pytest_k8sha.systems.ingress_nginx.ingress_controllers import Nginx
 from pytest_k8sha.systems.traefik.ingress_controllers import MIDDLEWARES
 from tests import detection
@@ -36,11 +37,11 @@ def test_the_class_of_an_ingress() -> None:
     kinds = {"a": kind("a"), "b": kind("b", **{DEFAULT_INGRESS_CLASS: "true"})}
     for one, name in (
         (ingress("a"), "a"),
-        (ingress(**{ingresses.CLASS: "a"}), "a"),
+        (ingress(**{ingress_classes.CLASS: "a"}), "a"),
         (ingress(), "b"),
         (ingress("c"), None),
     ):
-        found = ingresses.class_of(one, kinds)
+        found = ingress_classes.class_of(one, kinds)
         assert (found and found["metadata"]["name"]) == name
 
 
@@ -121,7 +122,7 @@ def test_the_settings_of_nginx_are_those_of_its_program(flags: list[str]) -> Non
     cluster: Any = SimpleNamespace(
         snapshot=SimpleNamespace(list=look), resource=lambda *_: SimpleNamespace(find=find)
     )
-    (seen,) = ingresses.retries([ingress("nginx")], ingresses.read(cluster))
+    (seen,) = ingresses.retries([ingress("nginx")], ingress_classes.read(cluster))
     assert seen.is_failed
 
 
@@ -176,7 +177,7 @@ def test_middlewares_that_are_not_shown_hide_no_breach(error: Exception) -> None
             raise error
         return list(KINDS.values()) if kind == "IngressClass" else []
 
-    known = ingresses.read(SimpleNamespace(snapshot=SimpleNamespace(list=look)))  # type: ignore[arg-type]
+    known = ingress_classes.read(SimpleNamespace(snapshot=SimpleNamespace(list=look)))  # type: ignore[arg-type]
     named = ingress("traefik", **{MIDDLEWARES: "shop-again@kubernetescrd"})
     bad = ingress("nginx", **{f"{Nginx.prefix}/proxy-next-upstream": "off"})
     assert [seen.verdict for seen in ingresses.retries([named, bad], known)] == [

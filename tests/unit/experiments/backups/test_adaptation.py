@@ -7,9 +7,9 @@ import json
 import pytest
 
 from pytest_k8sha.core.errors import FileProblems
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.experiments.backups.manifests import backup, restore, selection
 from pytest_k8sha.experiments.backups.manifests.adaptation import adapt
-from pytest_k8sha.experiments.backups.manifests.backup import Key
 from tests.restore_objects import NAMESPACE, by_key, claim, manifest, storage_class, volume
 
 URL = {"clientConfig": {"url": "https://policy.invalid"}}

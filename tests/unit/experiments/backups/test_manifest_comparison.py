@@ -10,10 +10,10 @@ from hypothesis import strategies as st
 
 from pytest_k8sha.checks.restore import manifests
 from pytest_k8sha.clusters.kube import normalize
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.experiments.backups.manifests import backup, completeness
-from pytest_k8sha.experiments.backups.manifests.backup import Key
 from pytest_k8sha.experiments.backups.manifests.completeness import Class
 from pytest_k8sha.experiments.backups.plan import ManifestsPlan
 

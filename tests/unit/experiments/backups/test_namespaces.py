@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.experiments.backups.manifests.backup import Key
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.experiments.backups.namespaces.claim_mounts import placeholder
 from pytest_k8sha.experiments.backups.namespaces.content import NamespaceContent
 from pytest_k8sha.experiments.backups.namespaces.destination import remnants

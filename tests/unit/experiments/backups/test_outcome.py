@@ -9,10 +9,10 @@ import pytest
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.node_affinity import requiring
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.drills.context import StepOutcome
 from pytest_k8sha.drills.step_kinds.restore_outcome import with_findings
-from pytest_k8sha.experiments.backups.manifests.backup import Key
 from pytest_k8sha.experiments.backups.outcome import waiting
 from pytest_k8sha.experiments.backups.outcome.node_labels import required_labels
 from pytest_k8sha.experiments.backups.outcome.state import RestoredState

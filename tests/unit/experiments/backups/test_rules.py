@@ -16,10 +16,11 @@ from pytest_k8sha.cli.app import app
 from pytest_k8sha.clusters.capabilities import Capabilities
 from pytest_k8sha.clusters.kube import normalize
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, TransportError, UsageError
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.experiments.backups.manifests import backup, completeness, restore
-from pytest_k8sha.experiments.backups.manifests.backup import Backup, Key
+from pytest_k8sha.experiments.backups.manifests.backup import Backup
 from pytest_k8sha.experiments.backups.manifests.completeness import Class
 from pytest_k8sha.experiments.backups.plan import EtcdPlan, ManifestsPlan, Objectives
 from pytest_k8sha.experiments.probes.interval import Interval

@@ -23,9 +23,9 @@ from pytest_k8sha.core.errors import (
     TransportError,
     UsageError,
 )
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
-from pytest_k8sha.experiments.backups.manifests.backup import Key
 from pytest_k8sha.experiments.federation import propagation
 from pytest_k8sha.experiments.federation.engines import (
     ClusterOverride,

@@ -16,10 +16,10 @@ from pytest_k8sha.checks.failover import federation_trials
 from pytest_k8sha.checks.failover.federation_sample import outage
 from pytest_k8sha.clusters.capabilities import Capabilities
 from pytest_k8sha.core.errors import FileProblems, Inconclusive, NotEvaluated
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.verdicts.judge import Judge
-from pytest_k8sha.experiments.backups.manifests.backup import Key
 from pytest_k8sha.experiments.federation.engines import ClusterOverride, EachMember, known
 from pytest_k8sha.experiments.federation.git_engine import GitEngine
 from pytest_k8sha.experiments.federation.hub import HubEngine, Placement, members_of

@@ -10,14 +10,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from pytest_k8sha.core.errors import TransportError
+from pytest_k8sha.core.kubernetes.health_checks import Health, parse_health
 from pytest_k8sha.core.kubernetes.well_known_labels import CONTROL_PLANE
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.experiments.probes.cluster_health import control_plane, managed_control_plane
-from pytest_k8sha.experiments.probes.cluster_health.control_plane import (
-    Endpoint,
-    Health,
-    parse_health,
-)
+from pytest_k8sha.experiments.probes.cluster_health.control_plane import Endpoint
 from pytest_k8sha.experiments.probes.cluster_health.leader_leases import judge_leaders
 from pytest_k8sha.systems.aks import AKS
 from pytest_k8sha.systems.eks import EKS

@@ -6,9 +6,9 @@ import math
 
 import pytest
 
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.systems.helm.releases.containers.container import Container
 from pytest_k8sha.systems.helm.releases.containers.ports import wrong_port
-from pytest_k8sha.whatif.change.manifests import Key
 
 
 @pytest.mark.parametrize(

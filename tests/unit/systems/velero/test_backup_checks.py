@@ -16,12 +16,12 @@ import pytest
 from pytest_k8sha.clusters.cleanup import run_recovery
 from pytest_k8sha.clusters.kube.watch import Event
 from pytest_k8sha.core.errors import FileProblems, Inconclusive, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.backups import plan
-from pytest_k8sha.experiments.backups.manifests.backup import Key
 from pytest_k8sha.experiments.probes.interval import Interval
 from pytest_k8sha.systems.velero import backup_checks as velero
 from pytest_k8sha.systems.velero import expected, hooks, modifiers, restore_request, server, volumes

@@ -10,9 +10,9 @@ import pytest
 
 from pytest_k8sha.clusters.kube.discovery import Kind
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.yaml_io.models import load_text as typed_text
-from pytest_k8sha.experiments.backups.manifests.backup import Key
 from pytest_k8sha.systems.velero import backup_checks as velero
 from pytest_k8sha.systems.velero import policies
 from tests.unit.velero_backups import wanted

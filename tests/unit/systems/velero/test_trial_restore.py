@@ -13,9 +13,9 @@ import pytest
 from ci.generators import systems
 from pytest_k8sha.clusters.kube import normalize
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
-from pytest_k8sha.experiments.backups.manifests.backup import Key
 from pytest_k8sha.experiments.backups.volumes.file_digests import Entry, Tree
 from pytest_k8sha.systems.velero import expected, restore_request, server, volumes
 from pytest_k8sha.systems.velero import trial_restore as velero_restore

@@ -7,10 +7,10 @@ import re
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.availability.networking import ingresses
 from pytest_k8sha.checks.availability.workloads.unique_names.conflict import Conflict, in_order
 from pytest_k8sha.core.kubernetes.objects import annotations_of, name_of, value_at
 from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.models.routes import ingress_classes
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -47,10 +47,12 @@ def ingress_conflicts(objects: list[Object], classes: list[Object]) -> Iterator[
 
 
 def _class_name(ingress: Object, classes: dict[str, Object]) -> object:
-    known = ingresses.class_of(ingress, classes)
+    known = ingress_classes.class_of(ingress, classes)
     if known:
         return name_of(known)
-    return ingress["spec"].get("ingressClassName") or annotations_of(ingress).get(ingresses.CLASS)
+    return ingress["spec"].get("ingressClassName") or annotations_of(ingress).get(
+        ingress_classes.CLASS
+    )
 
 
 def _paths(ingress: Object) -> Iterator[tuple[str, Object]]:

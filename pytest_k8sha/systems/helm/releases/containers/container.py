@@ -11,8 +11,8 @@ from pytest_k8sha.core.kubernetes.pod_status import all_container_statuses
 from pytest_k8sha.systems.helm.releases.pod_failures import PodFailure
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.whatif.change.manifests import Key
 
 
 @dataclass(frozen=True)

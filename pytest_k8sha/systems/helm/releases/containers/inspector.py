@@ -10,6 +10,7 @@ from pytest_k8sha.clusters.verbs.failures import NEVER
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.conditions import is_observed
+from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import annotations_of, is_being_deleted, name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_resources import container_limit, written_quantities
@@ -21,7 +22,6 @@ from pytest_k8sha.systems.helm.releases.containers import access, missing_object
 from pytest_k8sha.systems.helm.releases.containers.container import Container, containers_of
 from pytest_k8sha.systems.helm.releases.objects import WORKLOADS, ReleaseObjects, pods_of
 from pytest_k8sha.systems.helm.releases.pod_failures import PodFailure
-from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
