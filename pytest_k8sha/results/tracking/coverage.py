@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import text_subjects
@@ -114,11 +114,11 @@ class Coverage:
     def has_passed(self, offender: Offender) -> bool:
         """Whether the record lists the subject of an earlier finding as passed, and not also as undecided."""
         is_listed = stable(offender.subject) in self._passed
-        return is_listed and _names(offender).isdisjoint(self.unjudged)
+        return is_listed and not _is_among(offender, self.unjudged)
 
     def is_inconclusive(self, offender: Offender) -> bool:
         """Whether the subject of an earlier finding is inconclusive, and no exception accepts that."""
-        return not _names(offender).isdisjoint(self._inconclusive)
+        return _is_among(offender, self._inconclusive)
 
     def lost_since(self, offender: Offender) -> list[str]:
         """Describes what the check could read when it reported an earlier finding, and cannot now."""
@@ -148,11 +148,11 @@ class Coverage:
             return True
         if self.lost_since(offender) and not self.has_passed(offender):
             return True
-        return not self.includes(offender) or not _names(offender).isdisjoint(self.unjudged)
+        return not self.includes(offender) or _is_among(offender, self.unjudged)
 
     def is_exempt(self, offender: Offender) -> bool:
         """Whether the check read the subject of an earlier finding, and no longer applies to it."""
-        return not _names(offender).isdisjoint(self.exempt) and not self.left_out(offender)
+        return _is_among(offender, self.exempt) and not self.left_out(offender)
 
     def _selects(self, offender: Offender) -> bool:
         """Whether the filter of a result would have kept the finding."""
@@ -166,6 +166,11 @@ class Coverage:
     def judged(self, offender: Offender) -> bool:
         """Whether the subject of an earlier finding was checked again."""
         return (self.complete and not self.left_out(offender)) or self.is_exempt(offender)
+
+
+def _is_among(offender: Offender, subjects: Collection[str]) -> bool:
+    # Most checks have no such subjects, and the names are slow to compute.
+    return bool(subjects) and not _names(offender).isdisjoint(subjects)
 
 
 def _names(offender: Offender) -> set[str]:

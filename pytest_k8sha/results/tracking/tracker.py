@@ -100,9 +100,10 @@ def combined_ids(
 
     A part that is among ``open_ids`` and was not evaluated again stays where ``earlier`` has it.
     """
-    ids = {part: whole for part, whole in earlier.items() if part in open_ids}
-    for problem in combine_problems(object_problems(model), model):
-        ids.pop(problem.id, None)
+    current = object_problems(model)
+    not_evaluated = set(open_ids) - {problem.id for problem in current}
+    ids = {part: whole for part, whole in earlier.items() if part in not_evaluated}
+    for problem in combine_problems([p for p in current if not p.suggestion], model):
         ids.update((part.id, problem.id) for part in problem.parts)
     return ids
 
@@ -178,9 +179,10 @@ class Changes:
         for id_, finding in self._current.items():
             if finding.accepted:
                 continue
-            if id_ in since:
+            # Most records already have the date, and copying each finding is slow.
+            if id_ in since and since[id_] != finding.since:
                 self.unchanged.append(replace(finding, since=since[id_]))
-            elif self._may_have_been_omitted(finding):
+            elif id_ in since or self._may_have_been_omitted(finding):
                 self.unchanged.append(finding)
             else:
                 self.new.append(finding)
